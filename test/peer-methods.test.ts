@@ -117,6 +117,7 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
   ],
   "console-series": series,
   "console-settings": [none, json([{ name: "name", value: "m1", from: "flag" }])],
+  "backup-flags": [text("{}"), json({ schedule: '"off"', recipients: "age1a,age1b", isSuspended: true })],
   "compare-stored": [none, none],
   "console-status": [none, json(status)],
   "shared-settings": [text("{}"), json({ version: "0.5.0", settings: { a: "1" }, tokenKey: "simple" })],

@@ -23,6 +23,8 @@ interface Report {
   readonly destination: string;
   readonly archivedUntilMs?: number | undefined;
   readonly uncheckedMs?: number | undefined;
+  /** Why the leader's flags keep it from using the destination. */
+  readonly suspension?: string | undefined;
 }
 
 interface Known extends Omit<Report, "destination"> {
@@ -36,13 +38,14 @@ export class RecoveryPoints {
   constructor(private readonly clock: { logTimeMs(): number; monotonicMs(): number }) {}
 
   note(reports: readonly Report[]): void {
-    for (const { destination, archivedUntilMs, uncheckedMs } of reports) {
+    for (const { destination, archivedUntilMs, uncheckedMs, suspension } of reports) {
       const known = this.#known.get(destination);
       // A new leader may know less than its predecessor has reported.
       this.#known.set(destination, {
         ...known,
         archivedUntilMs: this.#latest(known?.archivedUntilMs, archivedUntilMs),
         uncheckedMs,
+        suspension,
       });
     }
   }
@@ -51,8 +54,9 @@ export class RecoveryPoints {
   health(records: Records): DestinationHealth[] {
     const all = healthByDestination(records, this.clock.logTimeMs());
     this.#known = new Map(all.map(({ destination }) => [destination, this.#known.get(destination) ?? {}]));
-    return all.map((health) => {
-      const known = this.#known.get(health.destination)!;
+    return all.map((stored) => {
+      const known = this.#known.get(stored.destination)!;
+      const health = withSuspension(stored, known);
       const { newest } = health;
       if (newest !== undefined)
         return withCheck(
@@ -100,6 +104,11 @@ export class RecoveryPoints {
     const past = timesMs.filter((atMs): atMs is number => atMs !== undefined && atMs <= nowMs);
     return past.length === 0 ? undefined : Math.max(...past);
   }
+}
+
+/** A suspended destination records no failure, and would otherwise look up to date until it is overdue. */
+function withSuspension(health: DestinationHealth, { suspension }: Known): DestinationHealth {
+  return suspension === undefined ? health : { ...health, failing: true, problem: suspension };
 }
 
 /** The age holds only while the files exist, so a check that never ends is a failure too. */

@@ -100,6 +100,7 @@ export class Member {
   readonly requestTimeoutMs: number;
   readonly managed: ManagedCluster;
   readonly priority: LeaderPriority;
+  readonly leaderTransfer: Pick<MemberParts["leaderTransfer"], "stepDown">;
   readonly quotas: QuotaLimiter;
   readonly quotaMonitor: QuotaMonitor;
   readonly #core: Core;
@@ -133,6 +134,7 @@ export class Member {
     this.guard = cluster.guard;
     this.movedPeers = cluster.movedPeers;
     this.membership = cluster.membership;
+    this.leaderTransfer = cluster.leaderTransfer;
     const leases = assembleLeases(this, core, requests);
     this.leases = leases.lessor;
     this.renewals = leases.renewals;

@@ -10,6 +10,7 @@ import { refuse } from "../../base/errors";
 import { noMember } from "../../base/ids";
 import { backupProgressKind } from "../../state/backup-records";
 import { Backups } from "./backups";
+import type { FlagParts } from "./schedule-flags";
 import type { SchedulerParts } from "./scheduler";
 import type { TrialParts } from "./trial-restores";
 
@@ -56,7 +57,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
       },
     },
   };
-  const backups = new Backups({ member } as unknown as SchedulerParts & TrialParts, {
+  const backups = new Backups({ member } as unknown as SchedulerParts & TrialParts & FlagParts, {
     backupSchedule: undefined,
     backupRecipients: undefined,
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },

@@ -40,10 +40,11 @@ import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { originOf } from "./origin";
 import { olderMemberProblem, RecipientFlags } from "./recipient-flags";
 import { type RecentListing, RecentListings } from "./recent-listings";
-import { applyScheduleFlags } from "./schedule-flags";
+import { type FlagParts, ScheduleFlags } from "./schedule-flags";
 import { scheduleWrites } from "./schedule-writes";
 import type { Scheduler, SchedulerParts } from "./scheduler";
 import type { TrialParts } from "./trial-restores";
+import { type BackupFlags, backupFlagsMethod } from "./voter-flags";
 
 export type { RestorePoint };
 
@@ -82,13 +83,14 @@ interface FoundPoint extends FileSource {
 export class Backups {
   readonly #records: RecordService;
   readonly #recipientFlags: RecipientFlags;
+  readonly #scheduleFlags: ScheduleFlags;
   readonly #listings: RecentListings;
   readonly #points: RecoveryPoints;
   #destinations: Destinations | undefined;
   #scheduler: Scheduler | undefined;
 
   constructor(
-    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin"> & TrialParts,
+    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin"> & TrialParts & FlagParts,
     private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
       Partial<Pick<ServerOptions, "restoreIdentityFile">> &
       Flags,
@@ -108,15 +110,16 @@ export class Backups {
     };
     const store = (change: Partial<StoredSchedule>) => this.#store(change, { caller: thisMember });
     this.#recipientFlags = new RecipientFlags(parts, options.backupRecipients, store);
+    this.#scheduleFlags = new ScheduleFlags(parts, options.backupSchedule, store);
+    member.calls.answerLazily(backupFlagsMethod, () => this.#ownFlags());
     const { settled } = this.#recipientFlags;
     // Wait until the recipients are stored, so that the first backup is already encrypted.
-    const applied = settled.then(() => applyScheduleFlags(parts, options.backupSchedule, store));
+    const applied = settled.then(() => this.#scheduleFlags.start());
     answerAsLeader(member, async (ask, only) => {
       if (options.backupSchedule === "off") await applied;
       return (await this.#loadScheduler()).answer(ask, only);
     });
-    // Apply the flags before starting the scheduler. A restored cluster inherits the old cluster's schedule, and must
-    // not write to its destinations if the flags turn backups off.
+    // A restored cluster inherits the old cluster's schedule, which must not run if the flags replace it.
     void (options.backupSchedule === undefined ? settled : applied).then(() => {
       this.#records.onChange(follow);
       follow();
@@ -444,6 +447,16 @@ export class Backups {
     return storedRecipients(this.parts.member.state.namedRecords);
   }
 
+  #ownFlags(): BackupFlags {
+    const { text: schedule, isSuspended } = this.#scheduleFlags;
+    const { text: recipients } = this.#recipientFlags;
+    return {
+      ...(schedule !== undefined && { schedule }),
+      ...(recipients !== undefined && { recipients }),
+      isSuspended,
+    };
+  }
+
   get #stored(): StoredSchedule | undefined {
     return storedSchedule(this.parts.member.state.namedRecords);
   }
@@ -490,13 +503,17 @@ export class Backups {
     ]);
     if (this.#scheduler !== undefined) return this.#scheduler;
     new trials.TrialRestores(this.parts, destinations, this.options.restoreIdentityFile).start();
-    void watchBackupFlags(member, this.options);
+    void watchBackupFlags(member, this.options, () => ({
+      schedule: this.#scheduleFlags.objectors,
+      recipients: this.#recipientFlags.objectors,
+    }));
     const uploadProblem = () => this.#recipientFlags.uploadProblem;
     const parts = {
       ...this.parts,
       rng: systemRng,
       origin,
       uploadProblem,
+      suspensionOf: (destination: string) => this.#scheduleFlags.suspensionOf(destination),
       pin: () => member.storage.snapshots.pin(undefined, "sequential"),
     };
     return (this.#scheduler = new loaded.Scheduler(parts, destinations, this.#points));

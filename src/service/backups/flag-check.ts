@@ -5,10 +5,14 @@ import { parseRestoreFile } from "../../config/restore-settings";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { type Records, storedProgress, storedSchedule } from "../../state/backup-records";
+import { objectionText } from "./flag-rules";
 
 export type Flags = Partial<
   Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
 >;
+
+/** The voters that keep each flag of this member from being stored. */
+type Objectors = Readonly<Record<"schedule" | "recipients", readonly string[]>>;
 
 const name = "backup-flags";
 const setIt = "Set the flag to a scheduled destination, or remove it.";
@@ -17,9 +21,10 @@ const rereadMs = 5_000;
 export async function watchBackupFlags(
   member: MemberWith<"conditions" | "state">,
   flags: Flags,
+  objectors: () => Objectors,
 ): Promise<void> {
   let { restoreFrom } = flags;
-  member.conditions.add(() => judgeFlags(member.state.namedRecords, { ...flags, restoreFrom }));
+  member.conditions.add(() => judgeFlags(member.state.namedRecords, { ...flags, restoreFrom }, objectors()));
   for (; flags.restoreFromFile !== undefined && !member.stopping; await member.pause(rereadMs)) {
     // An unusable file restores nothing.
     restoreFrom = await readFile(flags.restoreFromFile, "utf8")
@@ -28,7 +33,7 @@ export async function watchBackupFlags(
   }
 }
 
-function judgeFlags(records: Records, flags: Flags): Condition | undefined {
+function judgeFlags(records: Records, flags: Flags, objectors: Objectors): Condition | undefined {
   const { schedule, isOffInDoubt } = storedSchedule(records) ?? {};
   if (schedule === undefined) {
     const text = "--backup-schedule off has stopped the backups, because the data was copied or restored.";
@@ -47,8 +52,23 @@ function judgeFlags(records: Records, flags: Flags): Condition | undefined {
   const unguarded = "names no current backup destination, so members may start empty after a total loss.";
   if (source === undefined && guarded.length > 0 && !guarded.some((one) => schedule.to.includes(one)))
     return warning(name, `--prevent-empty-start ${unguarded}`, "Set the flag to a scheduled destination.");
-  if (flags.backupSchedule !== "off") return undefined;
+  const pending = judgePending(flags, objectors);
+  if (pending !== undefined || flags.backupSchedule !== "off") return pending;
   const text =
     "--backup-schedule off is overridden by a later schedule, but would stop backups after a recovery.";
   return warning(name, text, "Remove the flag.");
+}
+
+function judgePending({ backupSchedule }: Flags, { schedule, recipients }: Objectors): Condition | undefined {
+  const remedy = "Restart this member without the change, or all voting members with it.";
+  if (schedule.length > 0) {
+    const effect =
+      backupSchedule === "off"
+        ? "--backup-schedule off stops backups on this member only"
+        : "The backup flags have not replaced the schedule";
+    return warning(name, `${effect}, because ${objectionText(schedule)}.`, remedy);
+  }
+  if (recipients.length === 0) return undefined;
+  const text = `--backup-recipient has not replaced the recipients, because ${objectionText(recipients)}.`;
+  return warning(name, text, remedy);
 }

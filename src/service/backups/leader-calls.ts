@@ -32,6 +32,8 @@ const ActivityShape = Type.Object({
   /** The name of the new backup, in the response to a "back-up" peer call. On failure, `error` is set instead. */
   backup: Type.Optional(Type.String()),
   error: Type.Optional(Type.String()),
+  /** Why the leader's flags keep it from using the destination. */
+  suspension: Type.Optional(Type.String()),
 });
 /** The state of the leader's backup and log archiving at one destination. */
 export type Activity = Readonly<Static<typeof ActivityShape>>;

@@ -7,8 +7,15 @@ import type { StoredSchedule } from "../../state/backup-records";
 import { RecipientFlags } from "./recipient-flags";
 
 function start(stored: StoredSchedule, wanted: string[] | undefined, featureLevel = hardeningLevel) {
-  const state = { featureLevel, namedRecords: recordsOf(stored) };
-  const member = { state, linearizable: async () => {}, pause: () => Bun.sleep(0) } as unknown as Member;
+  const cluster = { members: () => [{ ID: 1n, name: "m1" }] };
+  const state = { featureLevel, cluster, namedRecords: recordsOf(stored) };
+  const calls = { callAll: async () => [{ id: 1n, response: { recipients: wanted?.join() } }] };
+  const member = {
+    state,
+    calls,
+    linearizable: async () => {},
+    pause: () => Bun.sleep(0),
+  } as unknown as Member;
   const store = async (change: object) => void Object.assign(stored, change);
   return { state, flags: new RecipientFlags({ member, log: silentLogger }, wanted, store) };
 }

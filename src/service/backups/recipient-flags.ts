@@ -2,10 +2,16 @@
 import { isRefusal, messageOf } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
 import { type StoredSchedule, storedRecipients, storedSchedule } from "../../state/backup-records";
+import { effectOf, objectionText, objectorsOf } from "./flag-rules";
 import type { SchedulerParts } from "./scheduler";
+import { askVoters } from "./voter-flags";
 
 const retryMs = 200;
-/** The number of attempts before a warning is logged. A new cluster reaches its feature level sooner than that. */
+const objectionRetryMs = 2_000;
+/**
+ * The number of attempts before a warning is logged. A new cluster reaches its feature level sooner than that, and
+ * members that start together have responded.
+ */
 const quietAttempts = 25;
 
 export const olderMemberProblem =
@@ -15,8 +21,12 @@ const notStoredProblem =
   "the recipients are not stored in the cluster yet; check that it has a quorum and accepts writes";
 
 export class RecipientFlags {
-  /** Resolves when the recipients are stored, or have to wait for an upgrade. */
+  /** Resolves when the recipients are stored, or have to wait for an upgrade or for other members. */
   readonly settled: Promise<void>;
+  /** The flags in the form in which they are stored and compared. Undefined if there are none. */
+  readonly text: string | undefined;
+  /** The voters that the flags are waiting for. The stored recipients remain in use meanwhile. */
+  objectors: readonly string[] = [];
   #isPending: boolean;
   /** Set when the feature level has stayed too low although the cluster has a quorum. */
   #hasWaited = false;
@@ -27,6 +37,7 @@ export class RecipientFlags {
     /** Fails if the stored schedule has changed since the call began. */
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
   ) {
+    this.text = wanted?.join();
     this.#isPending = wanted !== undefined && wanted.length > 0;
     this.settled = new Promise((settle) => {
       if (wanted === undefined) settle();
@@ -40,6 +51,8 @@ export class RecipientFlags {
    */
   get uploadProblem(): string | undefined {
     if (!this.#isPending) return undefined;
+    const isWaiting = this.objectors.length > 0;
+    if (isWaiting && storedRecipients(this.parts.member.state.namedRecords).length > 0) return undefined;
     return `--backup-recipient: ${this.#needsUpgrade ? olderMemberProblem : notStoredProblem}`;
   }
 
@@ -50,18 +63,18 @@ export class RecipientFlags {
   }
 
   /**
-   * Stores the recipients. As with the schedule's flags, the same flag values are applied only once, so a restart does
-   * not undo later changes. Retries until it succeeds, and never rejects.
+   * Stores the recipients by the rules of `flag-rules.ts`. As with the schedule's flags, the same flag values are applied
+   * only once, so a restart does not undo later changes. Retries until it succeeds, and never rejects.
    */
   async #apply(recipients: readonly string[], stopWaiting: () => void): Promise<void> {
     const { member, log } = this.parts;
     const recipientFlags = recipients.join();
+    let quietUntilMs: number | undefined;
+    let hasObjected = false;
     for (let attempts = 0, warned = false; !member.stopping; await member.pause(retryMs)) {
       try {
         if (attempts < quietAttempts || member.state.featureLevel >= hardeningLevel)
           await member.linearizable();
-        const records = member.state.namedRecords;
-        const before = storedRecipients(records);
         if (member.state.featureLevel < hardeningLevel) {
           if (recipients.length === 0) return;
           if (++attempts !== quietAttempts) continue;
@@ -70,6 +83,21 @@ export class RecipientFlags {
           stopWaiting();
           continue;
         }
+        this.objectors = await this.#findObjectors(recipients);
+        if (this.objectors.length > 0) {
+          if (member.monotonicMs() < (quietUntilMs ??= member.monotonicMs() + quietAttempts * retryMs))
+            continue;
+          if (!hasObjected)
+            log.warn("--backup-recipient takes effect when all voting members have the same value", {
+              reason: objectionText(this.objectors),
+            });
+          hasObjected = true;
+          stopWaiting();
+          await member.pause(objectionRetryMs);
+          continue;
+        }
+        const records = member.state.namedRecords;
+        const before = storedRecipients(records);
         if (storedSchedule(records)?.recipientFlags !== recipientFlags) {
           await this.store({ recipients, recipientFlags });
           const level = before.some((one) => !recipients.includes(one)) ? "warn" : "info";
@@ -87,5 +115,18 @@ export class RecipientFlags {
         log.warn("cannot set the backup recipients from flags; retrying", { error: messageOf(error) });
       }
     }
+  }
+
+  async #findObjectors(recipients: readonly string[]): Promise<string[]> {
+    const { member } = this.parts;
+    const effect = () => {
+      const stored = storedSchedule(member.state.namedRecords);
+      const before = stored?.recipients ?? [];
+      if (stored?.recipientFlags === this.text || before.join() === this.text) return "none";
+      return effectOf(before[0] && before, recipients[0] && recipients);
+    };
+    if (effect() !== "replaces") return [];
+    const voters = await askVoters(member);
+    return objectorsOf(effect(), "recipients", this.text, voters);
   }
 }

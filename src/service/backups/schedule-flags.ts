@@ -1,62 +1,189 @@
-/** Stores the schedule from the command-line flags in the cluster. */
+/**
+ * Stores the schedule from the command-line flags in the cluster, by the rules of `flag-rules.ts`. Until then the flags
+ * are _pending_, and this member writes only to the destinations that they name. The same flag values are applied only
+ * once, so that a restart does not undo edits made through REST or the console.
+ */
 import type { Origin } from "../../backup/leader";
 import { whyNotOwn, withOrigin } from "../../backup/ownership";
 import { isRefusal, messageOf } from "../../base/errors";
 import type { ServerOptions } from "../../config/server-options";
+import type { MemberWith } from "../../member/member";
 import { storedProgress, type StoredSchedule, storedSchedule } from "../../state/backup-records";
+import { effectOf, objectionText, objectorsOf } from "./flag-rules";
+import { HandOver } from "./hand-over";
 import { machineId, originOf } from "./origin";
 import type { SchedulerParts } from "./scheduler";
+import { askVoters } from "./voter-flags";
 
+export type FlagParts = Pick<SchedulerParts, "member" | "log"> & {
+  readonly member: MemberWith<"leaderTransfer">;
+};
 type State = SchedulerParts["member"]["state"];
 
-const retryMs = 2_000;
+/** The first rounds are quick, because members that start together wait for each other. */
+const firstRoundMs = 100;
+const roundMsMax = 2_000;
 const offFlags = JSON.stringify("off");
 
-/**
- * The same flag values are applied only once, so that a restart does not undo edits made through REST or the console.
- * Retries until it succeeds, and never rejects. `store` fails if the stored schedule has changed since the call began.
- */
-export async function applyScheduleFlags(
-  { member, log }: Pick<SchedulerParts, "member" | "log">,
-  wanted: ServerOptions["backupSchedule"],
-  store: (change: Partial<StoredSchedule>) => Promise<void>,
-): Promise<void> {
-  const { state } = member;
-  const schedule = wanted === "off" ? undefined : wanted;
-  const flags = JSON.stringify(wanted);
-  for (let warned = false; !member.stopping; await member.pause(retryMs)) {
-    try {
-      if (wanted === undefined && storedSchedule(state.namedRecords)?.flags !== offFlags) return;
-      const origin = await originOf(member);
-      const place = wanted === "off" ? origin.directory + (await machineId()) : "";
-      await member.linearizable();
-      const stored = storedSchedule(state.namedRecords);
-      const before = stored?.offDirectories ?? {};
-      const offDirectories = withOrigin(before, { ...origin, directory: place });
-      const isRepeated =
-        wanted === "off" && stored?.flags === flags && isOffNew(state, stored, origin, place);
-      if (wanted !== undefined && (stored?.flags !== flags || isRepeated)) {
-        // Unless the members are known to have dropped the flag, this may be production after a move or a recovery.
-        const wasDropped = Object.keys(before).length > 0 && Object.values(before).join("") === "";
-        await store({ schedule, flags, offDirectories, isOffInDoubt: isRepeated && !wasDropped });
-        return log[isRepeated ? "warn" : "info"]("backup schedule set from flags", { schedule: wanted });
+/** Where this member runs. `place` identifies its directory and machine if it has `off`, and is empty otherwise. */
+interface Site {
+  readonly origin: Origin;
+  readonly place: string;
+}
+
+export class ScheduleFlags {
+  /** The flags in the form in which they are stored and compared. Undefined if there are none. */
+  readonly text: string | undefined;
+  /** The voters that the pending flags are waiting for. */
+  objectors: readonly string[] = [];
+  readonly #handOver: HandOver;
+  /** Until it has caught up, the member may see earlier states of the record. */
+  #hasCaughtUp = false;
+  #wasApplied = false;
+  #isSiteRecorded = false;
+
+  constructor(
+    private readonly parts: FlagParts,
+    private readonly wanted: ServerOptions["backupSchedule"],
+    /** Fails if the stored schedule has changed since the call began. */
+    private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
+  ) {
+    this.text = JSON.stringify(wanted);
+    this.#handOver = new HandOver(parts.member, parts.log);
+  }
+
+  /** Why this member must not write to a destination, or delete from it. Undefined if it may. */
+  suspensionOf(destination: string): string | undefined {
+    const { wanted } = this;
+    if (wanted === undefined || !this.#isPending) return undefined;
+    if (wanted === "off") return "the leader was started with --backup-schedule off";
+    return wanted.to.includes(destination) ? undefined : "the leader's --backup-to omits this destination";
+  }
+
+  get isSuspended(): boolean {
+    return this.#stored?.schedule?.to.some((to) => this.suspensionOf(to) !== undefined) === true;
+  }
+
+  /** Resolves once the flags are applied, or known to be pending. The work then continues in the background. */
+  start(): Promise<void> {
+    return new Promise((resolve) => void this.#run(resolve).then(resolve));
+  }
+
+  get #stored(): StoredSchedule | undefined {
+    return storedSchedule(this.parts.member.state.namedRecords);
+  }
+
+  /** `off` becomes pending again when the flags of another member set a schedule. */
+  get #isPending(): boolean {
+    return !this.#wasApplied || (this.wanted === "off" && this.#stored?.flags !== offFlags);
+  }
+
+  async #run(onChecked: () => void): Promise<void> {
+    const { member, log } = this.parts;
+    if (this.wanted === undefined && this.#stored?.flags !== offFlags) return;
+    // Another member may apply the same flags, and an operator may edit the schedule before the next round.
+    member.state.onRecordChange(() => queueMicrotask(() => this.#noteRemoval()));
+    let site: Site | undefined;
+    let hasWarned = false;
+    for (let pauseMs = firstRoundMs; !member.stopping; pauseMs = Math.min(2 * pauseMs, roundMsMax)) {
+      try {
+        site ??= await this.#findSite();
+        if (!this.#hasCaughtUp) await member.linearizable();
+        this.#hasCaughtUp = true;
+        await this.#round(site);
+        onChecked();
+        if (this.wanted !== "off" && !this.#isPending) return;
+      } catch (error) {
+        if (!hasWarned && !isRefusal(error, "recordChanged", "stopped")) {
+          hasWarned = true;
+          log.warn("cannot set the backup schedule from flags; retrying", { error: messageOf(error) });
+        }
       }
-      if (schedule === undefined && !Bun.deepEquals(before, offDirectories)) await store({ offDirectories });
-      if (wanted !== undefined && !Bun.deepEquals(stored?.schedule, schedule))
-        log.warn("ignoring the backup flags: the schedule was changed after the flags were applied", {
-          schedule: stored?.schedule ?? "off",
-        });
-      return;
-    } catch (error) {
-      if (warned || isRefusal(error, "recordChanged", "stopped")) continue;
-      warned = true;
-      log.warn("cannot set the backup schedule from flags; retrying", { error: messageOf(error) });
+      await member.pause(pauseMs);
     }
+  }
+
+  async #findSite(): Promise<Site> {
+    const origin = await originOf(this.parts.member);
+    return { origin, place: this.wanted === "off" ? origin.directory + (await machineId()) : "" };
+  }
+
+  #noteRemoval(): void {
+    const { flags, schedule } = this.#stored ?? {};
+    if (this.#hasCaughtUp && this.wanted === "off" && flags === offFlags && schedule === undefined)
+      this.#wasApplied = true;
+  }
+
+  async #round(site: Site): Promise<void> {
+    if (this.#needsStoring(site)) {
+      const voters = await askVoters(this.parts.member);
+      if (this.#needsStoring(site)) {
+        const effect = effectOf(this.#stored?.schedule, this.#schedule);
+        this.#waitFor(objectorsOf(effect, "schedule", this.text, voters));
+        if (this.objectors.length > 0) return this.#handOver.check(this.isSuspended, voters);
+        await this.#apply(site);
+      }
+    }
+    this.objectors = [];
+    if (!this.#wasApplied) this.#warnIfOverridden();
+    this.#wasApplied = true;
+    if (this.#schedule === undefined && !this.#isSiteRecorded) await this.#recordSite(site);
+  }
+
+  async #recordSite(site: Site): Promise<void> {
+    if (this.#stored?.offDirectories?.[site.origin.member] !== site.place)
+      await this.store({ offDirectories: this.#offDirectoriesWith(site) });
+    this.#isSiteRecorded = true;
+  }
+
+  get #schedule(): StoredSchedule["schedule"] {
+    return this.wanted === "off" ? undefined : this.wanted;
+  }
+
+  #needsStoring(site: Site): boolean {
+    if (this.wanted === undefined || !this.#isPending) return false;
+    const stored = this.#stored;
+    if (stored === undefined || stored.flags !== this.text) return true;
+    return this.wanted === "off" && isOffNew(this.parts.member.state, stored, site);
+  }
+
+  #waitFor(objectors: readonly string[]): void {
+    if (objectors.length > 0 && this.objectors.length === 0 && this.#stored?.schedule !== undefined)
+      this.parts.log.warn("the backup flags take effect when all voting members have them", {
+        reason: objectionText(objectors),
+      });
+    this.objectors = objectors;
+  }
+
+  async #apply(site: Site): Promise<void> {
+    const { flags, offDirectories: before = {} } = this.#stored ?? {};
+    const isRepeated = flags === this.text;
+    // Unless the members are known to have dropped the flag, this may be production after a move or a recovery.
+    const wasDropped = Object.keys(before).length > 0 && Object.values(before).join("") === "";
+    await this.store({
+      schedule: this.#schedule,
+      flags: this.text,
+      offDirectories: this.#offDirectoriesWith(site),
+      isOffInDoubt: isRepeated && !wasDropped,
+    });
+    this.parts.log[isRepeated ? "warn" : "info"]("backup schedule set from flags", { schedule: this.wanted });
+  }
+
+  #offDirectoriesWith({ origin, place }: Site): Record<string, string> {
+    return withOrigin(this.#stored?.offDirectories, { ...origin, directory: place });
+  }
+
+  #warnIfOverridden(): void {
+    const schedule = this.#stored?.schedule;
+    if (this.wanted === undefined || Bun.deepEquals(schedule, this.#schedule)) return;
+    this.parts.log.warn("ignoring the backup flags: the schedule was changed after the flags were applied", {
+      schedule: schedule ?? "off",
+    });
   }
 }
 
 /** A copy inherits the record that `off` was applied. So it counts only on the same machine and data directory. */
-function isOffNew(state: State, stored: StoredSchedule, origin: Origin, place: string): boolean {
+function isOffNew(state: State, stored: StoredSchedule, { origin, place }: Site): boolean {
   const { schedule, offDirectories } = stored;
   if (schedule === undefined) return false;
   const series = schedule.to.flatMap((to) => storedProgress(state.namedRecords, to) ?? []);

@@ -54,6 +54,8 @@ export interface SchedulerParts {
   readonly log: Pick<Logger, "info" | "warn" | "error">;
   readonly count: Leader["count"];
   readonly uploadProblem?: Leader["uploadProblem"];
+  /** Why this member must leave a destination alone, even as the leader. */
+  readonly suspensionOf?: (destination: string) => string | undefined;
 }
 
 export class Scheduler {
@@ -81,8 +83,9 @@ export class Scheduler {
       log.warn("cannot run the backup schedule", { error: messageOf(error) });
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
+      const usable = schedule?.to.filter((to) => this.parts.suspensionOf?.(to) === undefined) ?? [];
       for (const [destination, { leader }] of this.#runners) {
-        if (!leader.isCurrent() || !schedule?.to.includes(destination)) this.#runners.delete(destination);
+        if (!leader.isCurrent() || !usable.includes(destination)) this.#runners.delete(destination);
       }
       this.points.note(this.activity());
       const health = this.points.health(member.state.namedRecords);
@@ -93,7 +96,7 @@ export class Scheduler {
       // Not left to the leader, which may run release 0.5.0. After a failure, the next tick tries again.
       if (restored) this.#inheritRecipients(restored, true).catch(() => {});
       if (!member.view.isLeader) return;
-      for (const destination of schedule.to) {
+      for (const destination of usable) {
         const runner =
           this.#runners.get(destination) ??
           new Runner(this.#leaderFor(destination), this.destinations.catalog(destination), schedule);
@@ -102,7 +105,7 @@ export class Scheduler {
         runner.tick().catch(failed);
       }
       this.#reportAlarms(health);
-      this.#checkFormer(schedule.to);
+      if (usable.length === schedule.to.length) this.#checkFormer(schedule.to);
     } catch (error) {
       failed(error);
     }
@@ -110,20 +113,33 @@ export class Scheduler {
 
   /** The backup and archive progress at each destination. Empty unless this member is the leader. */
   activity(): Activity[] {
-    return [...this.#runners].map(([destination, { running, archiver, uncheckedMs }]) => ({
+    const active = [...this.#runners].map(([destination, { running, archiver, uncheckedMs }]) => ({
       destination,
       uncheckedMs,
       ...(running && { running }),
       ...(archiver?.index !== undefined && { archivedIndex: archiver.index }),
       ...(archiver?.untilMs !== undefined && { archivedUntilMs: archiver.untilMs }),
     }));
+    return [...active, ...this.#suspended()];
+  }
+
+  #suspended(): Activity[] {
+    const { member, suspensionOf } = this.parts;
+    if (suspensionOf === undefined || !member.view.isLeader) return [];
+    return (storedSchedule(member.state.namedRecords)?.schedule?.to ?? []).flatMap((destination) => {
+      const suspension = suspensionOf(destination);
+      return suspension === undefined ? [] : { destination, suspension };
+    });
   }
 
   async answer(ask: Ask, only?: string): Promise<Activity[]> {
     if (ask === "activity") return this.activity();
     this.tick();
     const asked = [...this.#runners].filter(([destination]) => destination === (only ?? destination));
-    return Promise.all(
+    const refused = this.#suspended().flatMap(({ destination, suspension }) =>
+      destination === (only ?? destination) ? { destination, error: suspension! } : [],
+    );
+    const done = await Promise.all(
       asked.map(async ([destination, runner]) => {
         try {
           if (ask === "back-up") return { destination, backup: (await runner.backUp()).name };
@@ -134,6 +150,7 @@ export class Scheduler {
         }
       }),
     );
+    return [...done, ...refused];
   }
 
   /** Learns how much of the log must be retained, and how old the recovery points are. */
@@ -157,7 +174,8 @@ export class Scheduler {
   #reportAlarms(all: readonly DestinationHealth[]): void {
     const { log } = this.parts;
     for (const { destination, series, overdue, unrestorable, problem, newest, ...health } of all) {
-      if (series === undefined || health.unconfirmed || overdue === this.#overdue.has(destination)) continue;
+      const isKnown = series !== undefined && (overdue || health.unconfirmed !== true);
+      if (!isKnown || overdue === this.#overdue.has(destination)) continue;
       const { recoveryPointAgeMs } = health;
       const fields = { destination, newest: newest?.name ?? "none", recoveryPointAgeMs };
       if (this.#overdue.delete(destination)) log.info("backups are up to date again", fields);

@@ -2,6 +2,7 @@
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { decodeManifest } from "../../../../src/backup/manifest";
+import type { ClusterMember } from "../../../tools/cluster";
 import { scratchDir, startKeelson } from "../../../tools/server";
 import type { Action, World } from "../world";
 
@@ -12,8 +13,11 @@ async function archived({ schedule, destinations }: World) {
   return (await schedule.archived()).find(({ destination }) => destination === destinations.folder)!;
 }
 
-async function restartWith({ members }: World, flags: readonly string[]): Promise<void> {
-  const member = members.serving[0]!;
+async function restartWith(
+  { members }: World,
+  member: ClusterMember,
+  flags: readonly string[],
+): Promise<void> {
   await members.stop(member, "stop");
   await members.launch(member, flags);
   await members.ready(member);
@@ -45,12 +49,17 @@ async function copyBackups(world: World, copy: string): Promise<string[]> {
 export const startTestCluster: Action = {
   isCalm: true,
   async run(world) {
-    const { schedule, journal, destinations } = world;
+    const { schedule, journal, destinations, members } = world;
     const off = "--backup-schedule=off";
-    await restartWith(world, [off]);
+    const all = members.serving;
+    for (const member of all) {
+      const isScheduled = (await schedule.status(false)).schedule;
+      journal.check("mistake has no effect", isScheduled ? [] : [`backups are off without ${member.name}`]);
+      await restartWith(world, member, [off]);
+    }
     await journal.until("backups are off", async () => !(await schedule.status(false)).schedule);
     await schedule.set(schedule.keys!);
-    await restartWith(world, []);
+    for (const member of all) await restartWith(world, member, []);
     const source = await copyBackups(world, scratchDir("drill"));
     const flags = [
       ...source,
@@ -116,10 +125,11 @@ export const shareDestination: Action = {
 export const keepStaleRestoreFrom: Action = {
   isCalm: true,
   async run(world) {
-    await restartWith(world, [`--restore-from=${world.destinations.folder}-former`]);
+    const member = world.members.serving[0]!;
+    await restartWith(world, member, [`--restore-from=${world.destinations.folder}-former`]);
     await world.journal.until("the status reports the flag", async () =>
       (await world.operator.overview()).conditions?.some(({ text }) => text.includes("--restore-from")),
     );
-    await restartWith(world, []);
+    await restartWith(world, member, []);
   },
 };
