@@ -62,7 +62,10 @@ test("any member of a healthy cluster can be stopped", async () => {
   expect((await new Visitor(members[1]!.url).get(`/ui/members/${id}?check=stop`)).text).toContain(
     "Safe to stop m0",
   );
-  expect(await ask("m9")).toMatchObject({ code: 2, out: expect.stringContaining("member not found") });
+  expect(await ask("m9")).toMatchObject({
+    code: 2,
+    out: expect.stringMatching(/member not found.*m0, m1, m2/),
+  });
   expect((await ask("")).code).toBe(128);
 });
 

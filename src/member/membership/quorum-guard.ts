@@ -79,7 +79,7 @@ function syncObstacle(report: Evidence | undefined, mark: Mark): string | undefi
   return lagOf(report.persisted, mark);
 }
 
-export function lagOf(index: number, mark: Mark): string | undefined {
+function lagOf(index: number, mark: Mark): string | undefined {
   return index < mark.index ? `is lagging by ${plural(mark.index - index, "entry", "entries")}` : undefined;
 }
 

@@ -25,13 +25,13 @@ export const getSafeToStop: Operation = operation({
   path: "/members/{id}/safe-to-stop",
   summary: "Check whether a member can be stopped",
   description:
-    "Stopping a member is safe if the other voting members form a quorum and are all healthy. A " +
-    "healthy member is connected, undamaged, has free disk space, and has synced an empty Raft entry that the " +
-    "check writes. The check can take several seconds. It does not prevent other members from being stopped, so stop only one member at a time.",
+    "Stopping a member is safe if the other voting members form a quorum, and the member could restart. " +
+    "A member counts if it is connected and has synced an empty Raft entry that the check writes. A damaged " +
+    "member cannot take the place of an intact one. The check can take several seconds. It does not prevent other members from being stopped, so stop only one member at a time.",
   rules: { permission: "user", learner: "serve" },
   pathParameters: { id: memberParameter() },
   answers: {
-    200: jsonAnswer("The result. In `after`, only healthy voting members count as reachable.", SafeToStop),
+    200: jsonAnswer("The result. In `after`, only the voting members that count are reachable.", SafeToStop),
   },
   problems: ["bad-parameter", "member-not-found"],
   examples: [{ summary: "Check a member", target: "/members/{id}/safe-to-stop", ...firstMember }],

@@ -1,6 +1,6 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: each voter is asked for each answer. */
 import { isMajority } from "../../base/domain/majority";
-import { refuse } from "../../base/errors";
+import { refuseApplied } from "../../base/errors";
 import { digestLevel } from "../../base/feature-level";
 import { hex16, type MemberId } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
@@ -11,6 +11,7 @@ import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import { recheckMethod, statusMethod } from "./cluster-status";
 import {
   judgeStop,
+  judgeWithoutQuorum,
   type ReportingVoter,
   type StopVerdict,
   unknownVerdict,
@@ -35,22 +36,23 @@ export class StopCheck {
     const roll = await member.guard.rollCall();
     const members = member.state.cluster.members();
     const [found, namesake] = membersCalled(members, wanted);
-    if (found === undefined) throw refuse("memberNotFound");
+    if (found === undefined) {
+      const names = members.map(({ ID, name }) => name || hex16(ID)).sort();
+      throw refuseApplied({ name: "memberNotFound", detail: `the members are ${names.join(", ")}` });
+    }
     const stopped = { id: hex16(found.ID), name: found.name || hex16(found.ID) };
     const known = { clusterId: hex16(member.clusterId), ...stopped };
     if (namesake !== undefined)
       return { ...known, ...unknownVerdict(wanted, "several members have this name; specify the member ID") };
-    const isolated = {
-      ...known,
-      ...unknownVerdict(stopped.name, "the responding member cannot reach a quorum"),
-    };
-    if (roll === undefined) return isolated;
+    if (roll === undefined)
+      return { ...known, ...judgeWithoutQuorum({ ...stopped, report: await this.#ask(found.ID) }) };
 
     const voters = members.filter(({ isLearner }) => !isLearner);
     const reportOf = async ({ ID, name }: MemberRecord): Promise<ReportingVoter> => {
       const evidence = roll.members.find(({ id }) => id === hex16(ID))?.report;
-      const status = evidence && (await this.#ask(ID));
-      return { id: hex16(ID), name: name || hex16(ID), report: status && { ...status, ...evidence } };
+      // A busy member may answer the guard in time, but not this call.
+      const status = evidence && ((await this.#ask(ID)) ?? { alarms: [], isUnconfirmed: true });
+      return { id: hex16(ID), name: name || hex16(ID), report: evidence && { ...status!, ...evidence } };
     };
     const [asked, ...reports] = await Promise.all(
       [found, ...voters.filter((voter) => voter !== found)].map(reportOf),
@@ -61,7 +63,8 @@ export class StopCheck {
     const verdict = { ...known, ...judgeStop(asked!, all, roll.mark) };
     // Members that respond, but cannot commit, may say why.
     const hasAnswers = isMajority(all.filter(({ report }) => report !== undefined).length, all.length);
-    return roll.isCommitted || (hasAnswers && verdict.answer === "unsafe") ? verdict : isolated;
+    if (roll.isCommitted || (hasAnswers && verdict.answer === "unsafe")) return verdict;
+    return { ...known, ...judgeWithoutQuorum(asked!) };
   }
 
   #votersNow(): string {

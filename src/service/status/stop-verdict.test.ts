@@ -1,14 +1,10 @@
 import { expect, test } from "bun:test";
-import { judgeStop, type VoterReport } from "./stop-verdict";
+import { judgeStop, judgeWithoutQuorum, type VoterReport } from "./stop-verdict";
 
 const confirmed = { term: 2, index: 100 };
 
 /** Judges stopping `stopped`, if voter m2 reports `change`. Null means that it does not respond. */
-function verdictOf(
-  size: number,
-  change: Partial<Record<keyof VoterReport, unknown>> | null = {},
-  stopped = "m1",
-) {
+function verdictOf(size: number, change: object | null = {}, stopped = "m1", ownChange: object = {}) {
   const names = Array.from({ length: size }, (_, at) => `m${at + 1}`);
   const roundTripsMs = Object.fromEntries(names.map((name) => [name, 1]));
   const healthy = {
@@ -18,12 +14,15 @@ function verdictOf(
     persisted: 100,
     roundTripsMs,
     alarms: [],
-    isDiskFull: false,
   };
   const reportOf = (name: string) =>
-    name !== "m2" ? healthy : change === null ? undefined : ({ ...healthy, ...change } as VoterReport);
+    name !== "m2"
+      ? { ...healthy, ...(name === stopped && ownChange) }
+      : change === null
+        ? undefined
+        : { ...healthy, ...change };
   const voters = names.map((name) => ({ id: name, name, report: reportOf(name) }));
-  return judgeStop({ id: stopped, name: stopped }, voters, confirmed);
+  return judgeStop({ id: stopped, name: stopped, report: reportOf(stopped) }, voters, confirmed);
 }
 
 test("the remaining voters must form a quorum", () => {
@@ -42,7 +41,6 @@ test("the remaining voters must form a quorum", () => {
 
 test.each([
   [null, "m2 is unreachable"],
-  [{ applied: 99 }, "m2 is lagging by 1 entry"],
   [{ persisted: 90 }, "m2 is lagging by 10 entries"],
   [{ isDamaged: true }, "m2 has a damaged database"],
   [{ isFenced: true }, "m2 is fenced"],
@@ -51,23 +49,48 @@ test.each([
     "m2 could not restart (Damaged)",
   ],
   [{ conditions: [{ name: "stored-state", state: "failed" }] }, "m2 has data that differs"],
-  [{ isDiskFull: true }, "m2 is low on disk space"],
-  [{ isDiskFull: undefined, diskFreeBytes: 1_000 }, "m2 is low on disk space"],
   [{ alarms: [{ type: "corrupt", member: "m2" }] }, "m2 has an active CORRUPT alarm"],
   [{ stall: { cause: "log-sync", seconds: 6 } }, "m2 has stalled writes (log-sync)"],
   [{ hasLostData: true }, "m2 has lost its data files"],
   [{ term: 3 }, "m2 is not following the current leader"],
   [{ roundTripsMs: { m1: 1 } }, "m2 has no connection to m3"],
 ])("not safe if another voter reports %j", (change, reason) => {
-  for (const size of [3, 5])
-    expect(verdictOf(size, change)).toMatchObject({
-      answer: "unsafe",
-      message: expect.stringContaining(reason),
-    });
-  expect(verdictOf(3, change, "m2").answer).toBe("safe");
+  expect(verdictOf(3, change)).toMatchObject({ answer: "unsafe", message: expect.stringContaining(reason) });
+  // Five members have a quorum without both.
+  expect(verdictOf(5, change)).toMatchObject({
+    answer: "safe",
+    message: expect.stringContaining(reason),
+    after: { spare: 0 },
+  });
+  const couldRestart = !reason.includes("could not restart");
+  expect(verdictOf(3, change, "m2").answer).toBe(couldRestart ? "safe" : "unsafe");
 });
 
-test("an older release is assessed by its free space, and is unknown without that", () => {
-  expect(verdictOf(3, { isDiskFull: undefined, diskFreeBytes: 2 ** 30 }).answer).toBe("safe");
-  expect(verdictOf(3, { isDiskFull: undefined }).answer).toBe("unknown");
+test.each([
+  { alarms: [{ type: "nospace", member: "m2" }] },
+  { isDiskFull: true },
+  { diskFreeBytes: 1_000 },
+  { applied: 99 },
+])("a voter that has synced the guard's entry counts although it reports %j", (change) => {
+  expect(verdictOf(3, change).answer).toBe("safe");
+});
+
+test("a faulty voter counts only if the stopped member is not intact either", () => {
+  const damaged = { isDamaged: true };
+  expect(verdictOf(3, damaged, "m1", damaged).message).toBe(
+    "Safe to stop m1: m2 has a damaged database; 2 of 3 voting members would remain in sync (quorum is 2).",
+  );
+  expect(verdictOf(3, damaged, "m1", { hasLostData: true }).answer).toBe("safe");
+  expect(verdictOf(3, null, "m1", damaged).answer).toBe("unsafe");
+});
+
+test("the answer is unknown only if the quorum depends on an unconfirmed voter", () => {
+  expect([3, 5].map((size) => verdictOf(size, { isUnconfirmed: true }).answer)).toEqual(["unknown", "safe"]);
+});
+
+test("without a quorum, only the member's own state gives an answer", () => {
+  const answerTo = (report: object) =>
+    judgeWithoutQuorum({ id: "m1", name: "m1", report: report as VoterReport }).answer;
+  const conditions = [{ name: "restart-files", state: "failed", text: "Deleted." }];
+  expect([{}, { isFenced: true }, { conditions }].map(answerTo)).toEqual(["unknown", "safe", "unsafe"]);
 });

@@ -1,14 +1,15 @@
-/** Decides from the members' reports whether one of them can be stopped. */
+/**
+ * Decides from the members' reports whether one of them can be stopped. The rules, in order:
+ *
+ * 1. A fenced member does not vote, so it can always be stopped.
+ * 2. A member must not be stopped if it could not restart with the data that it still has.
+ * 3. The other voters must be a quorum by the quorum guard's evidence. An alarm or a full disk is no obstacle, because
+ *    such a member votes and syncs, and a restart may be the remedy.
+ * 4. A faulty voter cannot take the place of an intact one, as in `MemberRemove`.
+ */
+import { majorityOf } from "../../base/domain/majority";
 import { plural } from "../../base/text/format";
-import { diskReserveBytes } from "../../base/limits";
-import { isFreezeAlarm } from "../../base/domain/migration-freeze";
-import {
-  type Evidence,
-  lagOf,
-  type Mark,
-  obstacleOf,
-  type Witness,
-} from "../../member/membership/quorum-guard";
+import { type Evidence, type Mark, obstacleOf, type Witness } from "../../member/membership/quorum-guard";
 import { outcomeOf } from "./conditions/list";
 import { receivedConditions } from "./conditions/reported";
 import { hasDisputedData } from "./member-state";
@@ -21,95 +22,118 @@ export interface StopVerdict {
   readonly answer: (typeof stopAnswers)[number];
   /** One line that contains the answer and its reasons. */
   readonly message: string;
-  /** The quorum while the member is stopped. Only healthy voters count as reachable. Absent without a leader. */
+  /** The quorum while the member is stopped. Only the voters that count are reachable in it. Absent without a leader. */
   readonly after?: QuorumView;
 }
 
-export type VoterReport = Evidence &
-  Pick<
-    MemberStatus,
-    "alarms" | "isDamaged" | "isDiskFull" | "diskFreeBytes" | "conditions" | "isUnconfirmed"
-  >;
+export type VoterReport = Evidence & Pick<MemberStatus, "alarms" | "conditions" | "isUnconfirmed">;
 
 export type ReportingVoter = Witness<VoterReport>;
 
-interface Obstacle {
+/** What speaks against relying on a voter. */
+interface Finding {
+  /**
+   * - "absent": the quorum guard does not count it.
+   * - "faulty": it votes, but its data is bad or it would not start again.
+   * - "unconfirmed": it votes, but has not shown that it is not faulty.
+   */
+  readonly kind: "absent" | "faulty" | "unconfirmed";
   readonly text: string;
-  readonly isUnknown?: boolean;
 }
 
-/** Whether the member would start again with its data. Releases up to 0.4.0 do not report this. */
-function restartObstacleOf(report: VoterReport): Obstacle | undefined {
-  const conditions = receivedConditions(report);
-  const failure = conditions.find(
+/** Why the member would not start again with its data. Releases up to 0.4.0 do not report this. */
+function restartProblemOf(report: VoterReport): string | undefined {
+  const failure = receivedConditions(report).find(
     (one) => ["restart-files", "log-scrub"].includes(one.name) && outcomeOf(one) === "failed",
   );
-  if (failure !== undefined) return { text: `could not restart (${failure.text.replace(/\.$/, "")})` };
-  if (
-    report.isUnconfirmed === true ||
-    conditions.some(({ name, overdue }) => name === "restart-files" && overdue)
-  )
-    return { text: "has not confirmed that it could restart", isUnknown: true };
+  return failure && `could not restart (${failure.text.replace(/\.$/, "")})`;
+}
+
+function faultOf(id: string, report: VoterReport): string | undefined {
+  const restartProblem = restartProblemOf(report);
+  if (restartProblem !== undefined) return restartProblem;
+  if (report.isDamaged === true) return "has a damaged database";
+  if (report.alarms.some(({ type, member }) => type === "corrupt" && member === id))
+    return "has an active CORRUPT alarm";
+  return hasDisputedData(report) ? "has data that differs from other members" : undefined;
+}
+
+function isUnconfirmed(report: VoterReport): boolean {
+  const isOverdue = receivedConditions(report).some(
+    ({ name, overdue }) => name === "restart-files" && overdue,
+  );
+  return report.isUnconfirmed === true || isOverdue;
+}
+
+/** `obstacle` is the quorum guard's. A fault is usually its cause, and the better explanation. */
+function findingOf({ id, report }: ReportingVoter, obstacle: string | undefined): Finding | undefined {
+  if (report === undefined || report.isFenced === true) return { kind: "absent", text: obstacle! };
+  const fault = faultOf(id, report);
+  if (obstacle !== undefined) return { kind: "absent", text: fault ?? obstacle };
+  if (fault !== undefined) return { kind: "faulty", text: fault };
+  if (isUnconfirmed(report)) return { kind: "unconfirmed", text: "has not confirmed that it could restart" };
   return undefined;
 }
 
-/** A planned restart can wait, so it asks more of the other voters than the guard does. */
-function healthObstacleOf(
-  voter: ReportingVoter,
-  others: readonly ReportingVoter[],
-  mark: Mark,
-): Obstacle | undefined {
-  const { id, report } = voter;
-  const guarded = obstacleOf(voter, others, mark);
-  if (report === undefined || report.isFenced === true) return { text: guarded! };
-  const alarm = report.alarms.find((one) => one.member === id && !isFreezeAlarm(one));
-  const restart = restartObstacleOf(report);
-  if (restart !== undefined && restart.isUnknown !== true) return restart;
-  if (report.isDamaged === true) return { text: "has a damaged database" };
-  if (alarm !== undefined) return { text: `has an active ${alarm.type.toUpperCase()} alarm` };
-  if (hasDisputedData(report)) return { text: "has data that differs from other members" };
-  // Older releases report only their free space.
-  const isShort =
-    report.isDiskFull ??
-    (report.diskFreeBytes === undefined ? undefined : report.diskFreeBytes < diskReserveBytes);
-  if (isShort === true) return { text: "is low on disk space" };
-  const text = guarded ?? lagOf(report.applied, mark);
-  if (text !== undefined) return { text };
-  return isShort === undefined ? { text: "has not reported its free disk space", isUnknown: true } : restart;
+function verdictOf(answer: StopVerdict["answer"], name: string, reason: string): StopVerdict {
+  const lead = {
+    safe: "Safe to stop",
+    unsafe: "Not safe to stop",
+    unknown: "Cannot determine whether it is safe to stop",
+  }[answer];
+  return { answer, message: `${lead} ${name}: ${reason}.` };
 }
 
 export function unknownVerdict(name: string, reason: string): StopVerdict {
-  return { answer: "unknown", message: `Cannot determine whether it is safe to stop ${name}: ${reason}.` };
+  return verdictOf("unknown", name, reason);
 }
 
-/**
- * Stopping is safe if all other voters are healthy and are a quorum, unless the member itself reports that it could
- * not restart. It may be a learner.
- */
+/** Applies rules 1 and 2, which need no evidence of a quorum. */
+export function judgeWithoutQuorum({ name, report }: ReportingVoter): StopVerdict {
+  if (report?.isFenced === true) return verdictOf("safe", name, `${name} is fenced, and does not vote`);
+  // A member with deleted files stores no entry, so the others must judge. Without a leader, it may hold the last copy.
+  const isLeftToOthers = report?.hasLostData === true && report.leader !== undefined;
+  const problem = report === undefined || isLeftToOthers ? undefined : restartProblemOf(report);
+  if (problem !== undefined) return verdictOf("unsafe", name, `${name} ${problem}`);
+  return unknownVerdict(name, "the responding member cannot reach a quorum");
+}
+
+/** `stopped` may be a learner. */
 export function judgeStop(
-  stopped: Pick<ReportingVoter, "id" | "name"> & Partial<ReportingVoter>,
+  stopped: ReportingVoter,
   voters: readonly ReportingVoter[],
   mark: Mark,
 ): StopVerdict {
+  const { name, report } = stopped;
+  const quorum = majorityOf(voters.length);
   const others = voters.filter(({ id }) => id !== stopped.id);
-  const judged = others.map((voter) => ({ ...voter, obstacle: healthObstacleOf(voter, others, mark) }));
-  const healthy = judged.filter(({ obstacle }) => obstacle === undefined).map(({ id }) => id);
-  const after = quorumView(
-    voters.map(({ id }) => id),
-    healthy,
-  );
-  const obstacles = judged.flatMap(({ name, obstacle }) =>
-    obstacle ? [{ ...obstacle, text: `${name} ${obstacle.text}` }] : [],
-  );
-  // A member that hangs, is fenced or has lost its data is of no use to the cluster, and must remain stoppable.
-  const isUseless = stopped.report?.isFenced === true || stopped.report?.hasLostData === true;
-  const own = stopped.report && !isUseless ? restartObstacleOf(stopped.report) : undefined;
-  if (own !== undefined && own.isUnknown !== true) obstacles.unshift({ text: `${stopped.name} ${own.text}` });
-  const remaining = `${healthy.length} of ${plural(voters.length, "voting member")} would remain healthy (quorum is ${after.quorum})`;
-  const reasons = [...obstacles.map(({ text }) => text), remaining].join("; ");
-  const areEnough = others.length >= after.quorum;
-  if (!areEnough || obstacles.some(({ isUnknown }) => isUnknown !== true))
-    return { answer: "unsafe", message: `Not safe to stop ${stopped.name}: ${reasons}.`, after };
-  if (obstacles.length > 0) return { ...unknownVerdict(stopped.name, reasons), after };
-  return { answer: "safe", message: `Safe to stop ${stopped.name}: ${reasons}.`, after };
+  const judged = others.map((voter) => ({
+    ...voter,
+    finding: findingOf(voter, obstacleOf(voter, others, mark, quorum)),
+  }));
+
+  const ownKind = findingOf(stopped, obstacleOf(stopped, [], mark))?.kind;
+  const isIntactVoter = others.length < voters.length && ownKind !== "absent" && ownKind !== "faulty";
+  const countedKinds = isIntactVoter ? [] : ["faulty", "unconfirmed"];
+  const counted = judged.filter(({ finding }) => !finding || countedKinds.includes(finding.kind));
+  const inDoubt = judged.filter((voter) => voter.finding?.kind === "unconfirmed" && !counted.includes(voter));
+  const hasDataToLose = report !== undefined && report.isFenced !== true && report.hasLostData !== true;
+  const restartProblem = hasDataToLose ? restartProblemOf(report) : undefined;
+
+  const answerOf = (): StopVerdict["answer"] => {
+    if (report?.isFenced === true) return "safe";
+    if (restartProblem !== undefined || counted.length + inDoubt.length < quorum) return "unsafe";
+    return counted.length < quorum ? "unknown" : "safe";
+  };
+  const state = counted.some(({ finding }) => finding !== undefined) ? "in sync" : "healthy";
+  const reasons = [
+    ...(restartProblem === undefined ? [] : [`${name} ${restartProblem}`]),
+    ...judged.flatMap((voter) => (voter.finding ? `${voter.name} ${voter.finding.text}` : [])),
+    `${counted.length} of ${plural(voters.length, "voting member")} would remain ${state} (quorum is ${quorum})`,
+  ];
+  const idsOf = (some: readonly ReportingVoter[]) => some.map(({ id }) => id);
+  return {
+    ...verdictOf(answerOf(), name, reasons.join("; ")),
+    after: quorumView(idsOf(voters), idsOf(counted)),
+  };
 }

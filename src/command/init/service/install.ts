@@ -7,7 +7,7 @@ import { confirm } from "../../framework/confirm";
 import { complain, printLines } from "../../framework/output";
 import { refreshCopies } from "./copies";
 import { executePlan, requireInEffect, returnHint } from "./execute";
-import { type Credentials, stopProblemOf } from "./running-member";
+import { checkStop, type Credentials, type StopCheck } from "./running-member";
 import type { Warn } from "./settings";
 import { type Plan, planSteps } from "./steps";
 import { type Survey, surveyMachine } from "./survey";
@@ -115,19 +115,17 @@ async function prepare(
 ): Promise<{ survey: Survey; plan: Plan; wasServing: boolean }> {
   const survey = await surveyMachine(serverFlags, warn);
   const plan = planSteps(survey, warn);
-  const wasServing = plan.stopsMember && survey.hasData && force !== true;
+  if (!plan.stopsMember || !survey.hasData || force === true) return { survey, plan, wasServing: false };
   const { running, options } = survey;
   const changesTls =
     options.managed !== undefined &&
     running?.options.listenPeerEndpoints[0]?.scheme !== options.listenPeerEndpoints[0]?.scheme;
-  const problem =
-    wasServing &&
-    (changesTls
-      ? "Members with and without TLS cannot reach each other"
-      : await stopProblemOf(running!, credentials));
-  if (problem)
+  const check: StopCheck = changesTls
+    ? { kind: "refused", reason: "Members with and without TLS cannot reach each other" }
+    : await checkStop(running!, credentials);
+  if (check.kind === "refused")
     throw new Error(
-      `${problem.replace(/\.?$/, ".")} Nothing was changed. If downtime is acceptable, pass --force.`,
+      `${check.reason.replace(/\.?$/, ".")} Nothing was changed. If downtime is acceptable, pass --force.`,
     );
-  return { survey, plan, wasServing };
+  return { survey, plan, wasServing: check.kind === "safe" };
 }

@@ -89,17 +89,41 @@ function remoteOf(options: ServerOptions, credentials: Credentials): Remote {
   );
 }
 
-/** Why the cluster might not tolerate a restart of the member. Undefined if it would. */
-export async function stopProblemOf(
-  { options }: RunningMember,
+export type StopCheck =
+  { readonly kind: "safe" | "out of service" } | { readonly kind: "refused"; readonly reason: string };
+
+/**
+ * Whether the cluster would tolerate a restart of the member. A member that stays cut off from its cluster cannot find
+ * that out. But no quorum includes it either, and new settings are often the remedy.
+ */
+export async function checkStop(
+  { options }: Pick<RunningMember, "options">,
   credentials: Credentials,
-): Promise<string | undefined> {
+): Promise<StopCheck> {
+  let isAlwaysUnknown = true;
   for (let attempts = 1; ; attempts++) {
-    const { safe, message } = await askSafeToStop(remoteOf(options, credentials), options.name);
-    if (safe) return undefined;
-    if (attempts === stopCheckAttempts) return message;
+    const { answer, message } = await askSafeToStop(remoteOf(options, credentials), options.name);
+    if (answer === "safe") return { kind: "safe" };
+    isAlwaysUnknown &&= answer === "unknown";
+    if (attempts === stopCheckAttempts) {
+      const isCutOff = isAlwaysUnknown && (await reportsNotInSync(options));
+      return isCutOff ? { kind: "out of service" } : { kind: "refused", reason: message };
+    }
     await Bun.sleep(1_000);
   }
+}
+
+function askInSync(options: ServerOptions): ReturnType<typeof fetchMember> {
+  const signal = AbortSignal.timeout(timeoutMs);
+  return fetchMember(endpointOf(options), "/readyz/in_sync", { signal }, tlsToItself(options));
+}
+
+/** The check waits through an election. Any other error, as from a release without this check, proves nothing. */
+function reportsNotInSync(options: ServerOptions): Promise<boolean> {
+  return askInSync(options).then(
+    ({ status }) => status === 503,
+    () => false,
+  );
 }
 
 export interface Readiness {
@@ -111,8 +135,7 @@ export interface Readiness {
 export async function readinessOf(options: ServerOptions): Promise<Readiness> {
   const endpoint = endpointOf(options);
   try {
-    const signal = AbortSignal.timeout(timeoutMs);
-    const answer = await fetchMember(endpoint, "/readyz/in_sync", { signal }, tlsToItself(options));
+    const answer = await askInSync(options);
     const reason = (await answer.text()).replaceAll(/^\[-\]\w+ failed: |^\[\+\].*/gm, "").trim();
     if (answer.ok) return { state: "in sync", reason: "" };
     const secretFile = options.managed?.secretFile;
