@@ -76,8 +76,10 @@ export class Probes {
     return this.#observed.get(id)?.isInSync ?? false;
   }
 
+  /** Zero unless the latest probe has failed. An overloaded leader probes rarely, which says nothing about the members. */
   silentMs(id: MemberId): number {
-    return this.#since(this.#observed.get(id)?.answeredAtMs);
+    const { probe, answeredAtMs } = this.#observed.get(id) ?? {};
+    return id === this.parts.self || probe !== undefined ? 0 : this.#since(answeredAtMs);
   }
 
   stalledMs(id: MemberId): number {
