@@ -106,7 +106,7 @@ test("a manual check on a new leader first replaces the missing tail of the log"
 });
 
 test.each(["tick", "check"])(
-  "after the store is replaced, the next %s takes a backup, and the destination is failing until then",
+  "after the store is replaced, the next %s takes a backup, and the destination is unconfirmed until then",
   async (trigger) => {
     const cluster = new TestCluster();
     const runner = cluster.elect({ logInterval: "1h" });
@@ -114,9 +114,11 @@ test.each(["tick", "check"])(
     cluster.apply({ operation: { case: "restore", value: { id: "a" } } });
     cluster.put("a");
     const problems: unknown[] = [];
-    cluster.step = (what) => /^write .*db$/.test(what) && problems.push(cluster.health().problem);
+    cluster.step = (what) => /^write .*db$/.test(what) && problems.push(cluster.health());
     await (trigger === "tick" ? runner.tick() : runner.check(true));
-    expect(problems).toEqual([expect.stringContaining("has a gap")]);
+    expect(problems).toMatchObject([
+      { failing: false, unconfirmed: true, problem: expect.stringContaining("has a gap") },
+    ]);
     expect(cluster.health()).toMatchObject({ failing: false, newest: { revision: 2 } });
   },
 );

@@ -17,6 +17,9 @@ export const clockErrorMs = 10 * 60_000;
 /** Unless `maxAge` is set, a backup younger than this is never overdue. This allows for delay by a leader election. */
 const maxAgeMsMin = 60_000;
 
+/** Recorded while a new backup closes a gap, as after every restore of the whole store. Its text is stored data. */
+export const gapProblem = "the log archive has a gap: taking a new base backup";
+
 /** The flags of {@link DestinationHealth} that say what is wrong besides the age of the newest backup, worst first. */
 export const backupProblems = ["unrestorable", "failing"] as const;
 export type BackupProblem = (typeof backupProblems)[number];
@@ -64,7 +67,7 @@ export interface DestinationHealth {
   readonly unrestorable?: boolean;
   /** True if the destination may lack backups or log entries that it should have by now, or has failed a verification. */
   readonly failing: boolean;
-  /** Why it is failing. Otherwise, why old files cannot be removed. */
+  /** Why it is failing or unconfirmed. Otherwise, why old files cannot be removed. */
   readonly problem: string | undefined;
   readonly notice?: string | undefined;
   /** The number of older, unencrypted backups, also of ancestors. Set only while new backups are encrypted. */
@@ -155,12 +158,15 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
     const failure = [...new Set([restoreProblem, writeProblem, recipientProblem, verifyProblem])]
       .filter((one) => one !== undefined)
       .join("; ");
+    // Nothing has failed while that backup runs. If it takes too long, the recovery point becomes overdue.
+    const isClosingGap = failure === gapProblem;
     return {
       destination,
       series: progress?.series,
       newest: unrestorable ? undefined : newest,
       unrestorable,
-      failing: failure !== "",
+      failing: failure !== "" && !isClosingGap,
+      ...(isClosingGap && { unconfirmed: true }),
       notice: progress?.notice,
       unencryptedBackups: progress?.unencryptedBackups,
       dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),

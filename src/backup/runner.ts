@@ -8,7 +8,7 @@ import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
 import { Checker, checkIntervalMs } from "./checker";
-import { clockErrorMs, dueAtMs, hasOtherRecipients, lossOf, verificationOf } from "./health";
+import { clockErrorMs, dueAtMs, gapProblem, hasOtherRecipients, lossOf, verificationOf } from "./health";
 import { lastRecipientsIn, recipientsIn } from "./last-recipients";
 import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
@@ -22,7 +22,6 @@ import { Series, type Survey } from "./series";
 import { uploadBackup } from "./upload";
 
 const retryMsMin = 1_000;
-const gapProblem = "the log archive has a gap: taking a new base backup";
 
 const works = {
   backup: { failure: "backup failed", retryMsMax: 5 * 60_000 },

@@ -5,6 +5,7 @@ import { connect } from "node:net";
 import { join } from "node:path";
 import { makeSnapshot } from "../../src/command/snapshot/test-support";
 import { etcdFixture } from "../fixtures/etcd/fixtures";
+import { untilCondition } from "../tools/conditions";
 import { ensureDebianProgram, runToEnd } from "../tools/install";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
@@ -155,6 +156,12 @@ test("a lock taken after the snapshot is free after a restore, while its lease c
   expect(await api.values("taken/")).toEqual({});
   expect((await api.send("POST", "/leases/b1/keepalive")).status).toBe(200);
   await api.ok("DELETE", "/leases/b1");
+});
+
+test("a restore of the whole store does not count as a compaction", async () => {
+  await api.run("/snapshots");
+  await api.run(`${await api.open()}/restore`, { withUsers: false });
+  await untilCondition(server.url, "compaction", "failed: Automatic compaction is disabled");
 });
 
 test("a snapshot of an earlier release replaces the store; a repeated write is still applied once", async () => {

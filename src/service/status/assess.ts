@@ -20,6 +20,7 @@ interface Circumstances {
   readonly isMigrationTarget: boolean;
   /** True even on a member that was restarted without `--peers`, where `managed` is undefined. */
   readonly hasManagedRecord: boolean;
+  readonly isCompactedByRestore?: boolean;
 }
 
 function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
@@ -53,7 +54,15 @@ export function reportedConditions(
 
 export function assess(
   facts: ViewFacts,
-  { nowMs, examination, sight, isAuthEnabled, isMigrationTarget, hasManagedRecord }: Circumstances,
+  {
+    nowMs,
+    examination,
+    sight,
+    isAuthEnabled,
+    isMigrationTarget,
+    hasManagedRecord,
+    isCompactedByRestore,
+  }: Circumstances,
 ): ClusterView {
   const machines = new Map([
     ...facts.members.flatMap(({ id, status }) => (status?.machine ? [[id, status.machine] as const] : [])),
@@ -62,7 +71,7 @@ export function assess(
   const members = facts.members.map(judgedMemberOf);
   const report = reportedFacts(facts, nowMs, { ...examination, machines });
   const measured = [
-    ...measuredConditions(report),
+    ...measuredConditions(report, isCompactedByRestore),
     ...(isAuthEnabled ? [authDifferences(members)] : []),
     ...(hasManagedRecord ? unmanagedMembers(members) : []),
   ];

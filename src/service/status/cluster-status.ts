@@ -12,6 +12,7 @@ import type { MemberWith } from "../../member/member";
 import { json, noBody, peerMethod } from "../../member/requests/peer-method";
 import type { Clock } from "../../base/ports";
 import { labelIn } from "../../state/label-record";
+import { isCompactedByRestore } from "./restored-history";
 import {
   type Machine,
   MachineShape,
@@ -304,6 +305,7 @@ export class ClusterStatus {
       isAuthEnabled: state.auth.enabled,
       isMigrationTarget: state.migration.isRunning,
       hasManagedRecord: this.member.managed.record !== undefined,
+      isCompactedByRestore: isCompactedByRestore(state),
     });
   }
 

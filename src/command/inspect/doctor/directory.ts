@@ -44,7 +44,9 @@ import {
   judgeSpace,
   judgeVoters,
   noAlarms,
+  uncompactedSinceRestore,
 } from "../../../service/status/conditions/rules";
+import { isCompactedByRestore } from "../../../service/status/restored-history";
 import { connect } from "../../../storage/connection";
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
 
@@ -156,6 +158,16 @@ async function examineState(
     quotaBytes: knowsQuota ? quotaBytes : null,
     diskFreeBytes: systemDisk().freeBytes(dataDirectory),
   };
+  const lead = hasSettings ? "Automatic compaction is disabled. " : "";
+  const history = isCompactedByRestore(state)
+    ? uncompactedSinceRestore(lead, deployment)
+    : judgeHistory(
+        lead,
+        revision,
+        compactedRevision < 0 ? undefined : compactedRevision,
+        compactedAtMs && nowMs - compactedAtMs,
+        deployment,
+      );
   return [
     self !== undefined && state.cluster.isRemoved(self)
       ? critical(
@@ -194,15 +206,7 @@ async function examineState(
           "versions",
           `Keelson ${keelsonVersion} can open this directory (feature level ${featureLevel}).`,
         ),
-    autoCompaction === undefined
-      ? judgeHistory(
-          hasSettings ? "Automatic compaction is disabled. " : "",
-          revision,
-          compactedRevision < 0 ? undefined : compactedRevision,
-          compactedAtMs && nowMs - compactedAtMs,
-          deployment,
-        )
-      : autoCompacting,
+    autoCompaction === undefined ? history : autoCompacting,
     // The schedule is not checked: a stopped member's data cannot show whether backups are on time now.
     judgeBackup(last && { ...last, ageMs: nowMs - last.takenAtMs }, undefined, deployment),
   ];

@@ -28,6 +28,7 @@ import {
   judgeOpenFiles,
   judgeSpace,
   noCertificates,
+  uncompactedSinceRestore,
 } from "./rules";
 
 export type Answering = Member & { readonly figures: NonNullable<Member["figures"]> };
@@ -43,7 +44,8 @@ export const answeringIn = ({ members }: ReportFacts): Answering[] =>
 export const deploymentIn = ({ deployment, managed }: ReportFacts): Deployment =>
   deployment ?? (managed === undefined ? "static" : "managed");
 
-export function measuredConditions(facts: ReportFacts): Condition[] {
+/** Only a member can tell that the latest compaction was part of a restore, so the report does not include that. */
+export function measuredConditions(facts: ReportFacts, isCompactedByRestore = false): Condition[] {
   const { lastBackup, backupSchedule } = facts;
   const [members, deployment, nowMs] = [answeringIn(facts), deploymentIn(facts), Date.parse(facts.time)];
   const last = lastBackup && { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) };
@@ -57,7 +59,7 @@ export function measuredConditions(facts: ReportFacts): Condition[] {
     clock(members),
     ...certificates(members, nowMs, deployment),
     ...descriptors(members, deployment),
-    compaction(facts, deployment),
+    compaction(facts, deployment, isCompactedByRestore),
     judgeBackup(last ?? undefined, backupSchedule ?? undefined, deployment),
     ...examineEncryption(facts),
   ];
@@ -169,14 +171,17 @@ function sharedCas(members: readonly Answering[]): Condition[] {
 function compaction(
   { members, revision, compactedRevision, compactedAt, time }: ReportFacts,
   deployment: Deployment,
+  isCompactedByRestore: boolean,
 ): Condition {
   const off = members.filter(({ machine }) => machine?.autoCompaction === false);
   const on = members.filter(({ machine }) => machine?.autoCompaction === true);
   if (off.length === 0) return on.length === 0 ? untold("compaction") : autoCompacting;
   if (on.length > 0) return warning("compaction", `Automatic compaction is disabled on ${names(off)}.`);
+  const lead = "Automatic compaction is disabled. ";
+  if (isCompactedByRestore) return uncompactedSinceRestore(lead, deployment);
   const ageMs = compactedAt === null ? undefined : Date.parse(time) - Date.parse(compactedAt);
   return judgeHistory(
-    "Automatic compaction is disabled. ",
+    lead,
     Number(revision),
     compactedRevision === null ? undefined : Number(compactedRevision),
     ageMs,

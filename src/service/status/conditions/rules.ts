@@ -173,13 +173,23 @@ export function judgeHistory(
   oldestAgeMs: number | undefined,
   deployment: Deployment,
 ): Condition {
-  const fix = `${compactionAdvice(deployment)} By default, history is compacted only when the database reaches 80 % of its quota.`;
+  const fix = historyFix(deployment);
   if (compacted === undefined)
     return warning("compaction", `${lead}The history has never been compacted.`, fix);
   const text = `${lead}Compacted to revision ${compacted}${oldestAgeMs === undefined ? "" : ` (${span(oldestAgeMs)} old)`}; the current revision is ${revision}.`;
   return revision > compacted && (oldestAgeMs ?? 0) > compaction.levels.ageWarningDays * dayMs
     ? warning("compaction", text, fix)
     : verified("compaction", text);
+}
+
+function historyFix(deployment: Deployment): string {
+  return `${compactionAdvice(deployment)} By default, history is compacted only when the database reaches 80 % of its quota.`;
+}
+
+/** A restore discards the history, which is no evidence that a client compacts it regularly. */
+export function uncompactedSinceRestore(lead: string, deployment: Deployment): Condition {
+  const text = `${lead}The history has not been compacted since the last restore.`;
+  return warning("compaction", text, historyFix(deployment));
 }
 
 export function judgeBackup(
