@@ -1,6 +1,6 @@
 /** A data directory as it is found in the field: other people's files in it, moved, or below a folder that hides its names. */
 import { expect, test } from "bun:test";
-import { chmodSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../tools/grpc-client";
@@ -64,3 +64,21 @@ test.skipIf(calibrating)("the log directory may have a parent with only execute 
   // Only root can remove a folder that it cannot list.
   chmodSync(parent, 0o700);
 });
+
+test.skipIf(calibrating)(
+  "in a directory with mode 0755, nothing that a member creates is open to others",
+  async () => {
+    const [dataDir, logDir] = [scratchDir("open"), scratchDir("open-log")];
+    for (const directory of [dataDir, logDir]) chmodSync(directory, 0o755);
+    const wrapper = ["sh", "-c", 'umask 022 && exec "$@"', "sh"];
+    const server = await startKeelson({ dataDir, wrapper, flags: ["--wal-dir", logDir] });
+    await put(server, "key");
+    await server.kill();
+    const paths = [dataDir, logDir].flatMap((directory) =>
+      readdirSync(directory, { recursive: true, encoding: "utf8" }).map((name) => join(directory, name)),
+    );
+    expect(paths).toContain(join(dataDir, "state-1", "state.db-wal"));
+    expect(paths.filter((path) => (statSync(path).mode & 0o077) !== 0)).toEqual([]);
+    expect(statSync(dataDir).mode & 0o777).toBe(0o755);
+  },
+);

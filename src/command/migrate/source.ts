@@ -75,7 +75,7 @@ function openNameless(workDirectory: string): number {
 }
 
 async function download(source: Store, path: string, keys: DataKeys, progress: Progress): Promise<void> {
-  const file = openSync(path, "w");
+  const file = openSync(path, "w", 0o600);
   try {
     const encoder = new FileEncoder(keys);
     for await (const piece of snapshotPieces(source, progress)) writeFileSync(file, encoder.encode(piece));

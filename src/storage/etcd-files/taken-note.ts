@@ -26,7 +26,10 @@ export function writeTakenNote(dataDirectory: string, etcdDirectory: string): vo
   const member = join(etcdDirectory, "member");
   const note = { member: relative(dataDirectory, member), checksum: checksumOf(member) };
   rmSync(join(dataDirectory, retiredNoteName), { force: true });
-  writeFileSync(join(dataDirectory, takenNoteName), `${JSON.stringify(note)}\n`, { flush: true });
+  writeFileSync(join(dataDirectory, takenNoteName), `${JSON.stringify(note)}\n`, {
+    mode: 0o600,
+    flush: true,
+  });
 }
 
 /** Undefined if there is no note, or if it is damaged. */
