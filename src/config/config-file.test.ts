@@ -333,3 +333,37 @@ describe("text that would be misread", () => {
     });
   });
 });
+
+test("all unknown keys are reported at once", () => {
+  expect(start("nmae: a\nunheard-of: 1\npeer-transport-security:\n  cert-fil: x")).toBe(
+    "keelson: unknown setting nmae in F:1; did you mean name? unknown setting unheard-of in F:2; " +
+      "unknown setting peer-transport-security.cert-fil in F:4; did you mean cert-file?",
+  );
+  const many = Array.from("abcdefghijkl", (letter) => `unheard-of-${letter}: 1`).join("\n");
+  expect(start(many)).toEndWith("unheard-of-j in F:10; and 2 more");
+});
+
+describe("valid YAML that was probably meant otherwise", () => {
+  test.each([
+    ["name: m1\n  data-dir /d", "F:1: the value continues on the next line"],
+    ["log-outputs:\n  - stderr\n    - /a.log", "F:2: the value continues on the next line"],
+    ["data-dir:\n  - /a\n  - /b", "data-dir in F:1: takes one path, so the items"],
+    ["data-dir: |\n  /a\n  /b", "data-dir in F:1: takes one path, but the value has several lines"],
+    [String.raw`data-dir: "data\two"`, "data-dir in F:1: a backslash in double quotes"],
+    ["log-outputs:\n  -stderr", 'log-outputs in F:1: the "-" is part of the value'],
+  ])("%j causes a warning", (content, warning) => {
+    expect(served(content).warnings).toEqual([expect.stringContaining(warning)]);
+  });
+
+  test.each([
+    "data-dir:\n  /a",
+    "data-dir: [/a]",
+    "log-outputs: stderr,\n  /a.log",
+    `data-dir: /${"a".repeat(70)}\n  b`,
+    "data-dir: |\n  /a\n",
+    "data-dir: /my data\n\nname: m1",
+    "log-outputs:\n  - stderr\n  - /a.log",
+  ])("%j causes none", (content) => {
+    expect(served(content).warnings).toEqual([]);
+  });
+});

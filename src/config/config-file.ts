@@ -12,8 +12,11 @@ import { nearestName } from "./nearest";
 import { goneNames, oldNames } from "./old-names";
 import { BadUsage, flagBehind, Gatherer, type Setting, type Settings, standsAlone } from "./settings";
 import { isNothing, isTemplate, pairsOf, resolved, shownKey, templateProblem, YamlFile } from "./yaml-file";
+import { settingProblem, type Shape } from "./yaml-surprises";
 
 const fileBytesMax = 1024 ** 2;
+/** A file with more unknown keys is probably of another kind. */
+const unknownShownMax = 10;
 
 /**
  * Maps each nested block of etcd's configuration file to its keys, and each key to the flag that it sets. A block
@@ -110,18 +113,21 @@ interface Entry {
 
 class ConfigReader {
   readonly #gatherer = new Gatherer();
+  /** One message for each unknown key. */
+  readonly #unknown: string[] = [];
 
   constructor(private readonly file: YamlFile) {}
 
   read(): Settings {
-    const { document, lostValues } = this.file;
+    const { document, lostValues, joinedValues } = this.file;
     // Lost values only cause warnings, because a member must start with every file that release 0.2.0 accepted.
-    for (const message of lostValues) this.#gatherer.warnings.push(message);
+    for (const message of [...lostValues, ...joinedValues]) this.#gatherer.warnings.push(message);
     const entries = document === undefined ? [] : this.#entries(document.contents, document, "");
     for (const entry of entries) {
       if (blocks[entry.name] !== undefined) this.#takeBlock(entry.name, entry, document!);
       else this.#take(entry.name, entry.name, entry, document!, [...flagNames, ...Object.keys(blocks)]);
     }
+    if (this.#unknown.length > 0) throw new BadUsage(unknownKeysText(this.#unknown));
     const settings = this.#gatherer.finish();
     if (settings.byFlag.size > 0 || settings.warnings.length > 0) return settings;
     return { ...settings, warnings: [`${this.file.path} contains no settings; using the defaults`] };
@@ -180,14 +186,33 @@ class ConfigReader {
           );
         return;
       }
+      const items = isSeq(entry.value)
+        ? entry.value.items.map((one) => resolved(one, document))
+        : [entry.value];
+      const problem = settingProblem(shapeOf(name), entry.value, items);
+      if (problem !== undefined) this.#gatherer.warnings.push(`${shownAs}: ${problem}`);
       this.#gatherer.take(name, { text: valueText(name, entry.value, document, shownAs), shownAs });
       return;
     }
     const nearest = nearestName(shown.slice(shown.lastIndexOf(".") + 1), candidates);
-    throw new BadUsage(
+    this.#unknown.push(
       `unknown setting ${shownKey(shown)} in ${this.file.path}:${entry.line}${nearest === undefined ? "" : `; did you mean ${nearest}?`}`,
     );
   }
+}
+
+/** Joins the messages on one line, so that one edit can fix them all. */
+function unknownKeysText(messages: readonly string[]): string {
+  const hidden = messages.length - unknownShownMax;
+  const parts = [...messages.slice(0, unknownShownMax), ...(hidden > 0 ? [`and ${hidden} more`] : [])];
+  return parts.reduce((text, part) => `${text}${text.endsWith("?") ? "" : ";"} ${part}`);
+}
+
+function shapeOf(name: string): Shape {
+  const flag = flagBehind(name);
+  if (flag === undefined) return "other";
+  if (flagOf(flag).type.placeholder === "list") return "list";
+  return /-(?:dir|file)$/.test(flag) ? "path" : "other";
 }
 
 /** The value as text, as it would be given to the flag. */

@@ -74,6 +74,19 @@ test("--cluster-size has the range of `keelson scale`", () => {
   expect(() => optionsOf(`--peers a,b --cluster-size ${clusterSizeMax + 1}`)).toThrow("too large");
 });
 
+test("more peers than a cluster can have cause a warning", () => {
+  const warningsFor = (count: number) => {
+    const peers = Array.from({ length: count }, (_, at) => `127.0.0.1:${2_000 + at}`).join();
+    const warnings: string[] = [];
+    buildOptions(readArguments(["--peers", peers]), warnings, {}, "a");
+    return warnings.filter((warning) => warning.includes("the limit is"));
+  };
+  expect(warningsFor(clusterSizeMax)).toEqual([]);
+  expect(warningsFor(clusterSizeMax + 1)).toEqual([
+    expect.stringContaining(`the limit is ${clusterSizeMax};`),
+  ]);
+});
+
 describe("invalid flags are rejected", () => {
   test.each([
     ["--cluster-size 3", "--cluster-size: requires --peers"],

@@ -15,6 +15,7 @@ import { nameOfHost, type StoredMember } from "./stored-member";
 /** The limits of the protocol, in `member/managed/protocol.ts`. */
 const nameCharactersMax = 253;
 const peerUrlsMax = 4;
+const clusterSizeMax = 15;
 
 const needPeers = [
   "cluster-size",
@@ -79,6 +80,10 @@ export function withManagedDefaults(
       : `, so a new cluster gets an intended size of ${clusterSize}`;
     warnings.push(`--peers lists ${address} more than once${effect}; list each member once`);
   }
+  if (clusterSize > clusterSizeMax)
+    warnings.push(
+      `--peers lists ${clusterSize} members, but the limit is ${clusterSizeMax}; list fewer, or set --cluster-size`,
+    );
   const byFlag = new Map(settings.byFlag);
   const derive = (flag: FlagName, text: string, shownAs: string): void => {
     if (!given.has(flag)) byFlag.set(flag, { text, shownAs });

@@ -18,6 +18,7 @@ import { isEnvironmentFile } from "../base/files/secret-file";
 import { hidden } from "../base/files/secret-path";
 import { unknownAliasText, tagProblem, yamlErrorText } from "../base/text/yaml-errors";
 import { BadUsage } from "./bad-usage";
+import { joinedLinesProblem } from "./yaml-surprises";
 
 export const templateProblem =
   "the line contains an unrendered template or variable; specify the value itself";
@@ -27,6 +28,8 @@ export class YamlFile {
   readonly document: Document | undefined;
   /** Messages about unquoted values that start with * or !. YAML drops the first word of such a value. */
   readonly lostValues: string[] = [];
+  /** Warnings about unquoted values that span several lines. */
+  readonly joinedValues: string[] = [];
   readonly #text: string;
   readonly #lines = new LineCounter();
 
@@ -108,16 +111,18 @@ export class YamlFile {
         "unexpected second YAML document; the file must contain only one",
       );
     }
-    if (first !== undefined) this.#findLostValues(first);
+    if (first !== undefined) this.#findSurprises(first);
     return first;
   }
 
-  #findLostValues(document: Document): void {
+  #findSurprises(document: Document): void {
     const anchors = new Set<string | undefined>();
     visit(document, {
       Node: (_position, node) => {
         const problem = isAlias(node) && !anchors.has(node.source) ? unknownAliasText : tagProblem(node.tag);
         if (problem !== undefined) this.lostValues.push(`${this.path}:${this.lineOf(node)}: ${problem}`);
+        const joined = isScalar(node) ? joinedLinesProblem(node, this.#text) : undefined;
+        if (joined !== undefined) this.joinedValues.push(`${this.path}:${this.lineOf(node)}: ${joined}`);
         anchors.add(node.anchor);
       },
     });

@@ -36,7 +36,7 @@ function sections(): Record<string, readonly Row[]> {
       ["Request size", withFlag("max-request-bytes", shared("requestBytesMaxDefault"))],
       ["Database size", withFlag("quota-backend-bytes", shared("quotaBytesDefault"))],
       ["Free disk space below which writes fail", shared("diskReserveBytes")],
-      ["Members", limit("member/managed/protocol.ts", "clusterSizeMax")],
+      ["Members in managed mode", limit("member/managed/protocol.ts", "clusterSizeMax")],
       ["Lease TTL", shared("leaseTtlSecondsMax")],
       ["Watchers per stream", limit("watch/bounds.ts", "streamWatchersMax")],
       ["Concurrent large range requests", limit("service/kv/kv.ts", "largeRangesMax")],
