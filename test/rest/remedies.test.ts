@@ -27,7 +27,7 @@ async function stop(member: RestHarness): Promise<void> {
   await member.stop();
 }
 
-async function startCluster(size: number, flags: readonly string[]): Promise<void> {
+async function startCluster(size = 3, flags: readonly string[] = []): Promise<void> {
   const urls = (await freePorts(size)).map((port) => `http://127.0.0.1:${port}`);
   const initial = `--initial-cluster=${urls.map((url, at) => `m${at}=${url}`).join(",")}`;
   const addresses = (url: string) => [`--initial-advertise-peer-urls=${url}`, `--listen-peer-urls=${url}`];
@@ -40,10 +40,11 @@ async function startCluster(size: number, flags: readonly string[]): Promise<voi
 const memberAt = (at: number) => members[at]!.server.member;
 const running = () => members.filter((member) => !stopped.has(member));
 
+/** The values are small, because the alarm clears if a refused write leaves the database well below its quota. */
 async function fillQuota(): Promise<void> {
   for (const member of running())
     await until("the member raises NOSPACE", async () => {
-      await member.ask("PUT", "/kv/large", { body: randomBytes(300_000) });
+      await member.ask("PUT", `/kv/${crypto.randomUUID()}`, { body: randomBytes(3_000) });
       return member.server.member.alarms().some(({ memberID }) => memberID === member.server.member.id);
     });
 }
@@ -98,14 +99,16 @@ const reinstall =
 
 const rollingRestart = [restart(0), restart(1), restart(2), reinstall(2)];
 const replacement = [restart(2), reinstall(2), remove(2)];
-const smallQuota = ["--quota-backend-bytes=500000"];
+const isStillFull: Step = async () =>
+  memberAt(0).alarms().length >= 3 ? undefined : "the alarms have cleared";
+const smallQuota = ["--quota-backend-bytes=200000"];
 
 interface Row {
   readonly state: string;
   /** The headings of the sections that give this remedy. */
   readonly sections: readonly string[];
-  readonly size?: number;
-  readonly flags?: readonly string[];
+  /** By default, three members without managed mode are started. */
+  readonly start?: () => Promise<unknown>;
   readonly cause: () => unknown;
   readonly remedy: readonly Step[];
 }
@@ -127,17 +130,16 @@ const rows: readonly Row[] = [
   {
     state: "the database is full",
     sections: ["Writes fail or stall", "KeelsonOutOfSpace"],
-    flags: smallQuota,
+    start: () => startCluster(3, smallQuota),
     cause: fillQuota,
-    remedy: rollingRestart,
+    remedy: [...rollingRestart, isStillFull],
   },
   {
     state: "the database is full, and one of five members is down",
     sections: ["KeelsonOutOfSpace"],
-    size: 5,
-    flags: smallQuota,
+    start: () => startCluster(5, smallQuota),
     cause: () => stop(members[4]!).then(fillQuota),
-    remedy: rollingRestart,
+    remedy: [...rollingRestart, isStillFull],
   },
   {
     state: "all disks are almost full",
@@ -202,10 +204,20 @@ const rows: readonly Row[] = [
     cause: () => [1, 2].map(damage),
     remedy: replacement,
   },
+  {
+    state: "intended members are missing",
+    sections: ["KeelsonBelowIntendedSize"],
+    start: async () => (members = [await RestHarness.startManaged()]),
+    async cause() {
+      await refusalOf("scale 3 --timeout 1s");
+      await until("the intended size is 3", () => memberAt(0).managed.record?.size === 3);
+    },
+    remedy: [() => refusalOf("scale 1")],
+  },
 ];
 
-test.each(rows)("the remedy is allowed when $state", async ({ size = 3, flags = [], cause, remedy }) => {
-  await startCluster(size, flags);
+test.each(rows)("the remedy is allowed when $state", async ({ start = startCluster, cause, remedy }) => {
+  await start();
   await cause();
   for (const step of remedy) {
     let refusal: string | undefined;
@@ -222,7 +234,6 @@ const exempt: Readonly<Record<string, string>> = {
   KeelsonCertificateExpiring: "needs no restart",
   KeelsonEncryptionFailing: "forbids a restart; see status-evidence.test.ts",
   KeelsonRepeatedRepairs: "warns against restarts",
-  KeelsonBelowIntendedSize: "scales down without a missing member; see test/sim/managed",
 };
 
 test("every section that mentions a restart or a member change has a row", () => {
