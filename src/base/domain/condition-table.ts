@@ -126,7 +126,7 @@ export const conditionTable = {
     page: backups,
     remedy: "Free up disk space, or expand the volume.",
   },
-  /** The file of `--apply-file` is not applied. Warning: it lists access that was removed. */
+  /** The file of `--apply-file` is not applied. Warning: another version is in effect, or it lists removed access. */
   "setup-file": {
     title: "Setup file",
     page: access,

@@ -75,6 +75,10 @@ const objectIdOf = (object: SetupObject): string => hash("sha256", objectText(ob
 const grantIdOf = (text: string): string => hash("sha256", text, "base64").slice(0, 6);
 const matchOf = ({ claim, value }: Rule): string => `${claim} ${value}`;
 const grantTextOf = (rule: Rule): string => `rule ${ruleText(rule)}`;
+const rulesOf = ({ rules }: Issuer): Rule[] =>
+  rules.flatMap(({ user, ...match }) =>
+    Object.entries(match).map(([claim, value]) => ({ claim, value, user })),
+  );
 const settingIdsOf = (issuer: Issuer): string[] =>
   settingGroups.map((group) => grantIdOf(JSON.stringify(group.map((field) => issuer[field]))));
 
@@ -93,8 +97,6 @@ export class FileBaseline {
   constructor(
     private readonly member: MemberWith<"state">,
     private readonly setup: Setup,
-    /** Whether the setup is an edit of the latest file. Only then is a former value a rollback, and not an outdated copy. */
-    private readonly mayRollBack = false,
   ) {
     this.#records = member.state.namedRecords.list(baselineKind);
     this.#before = readBaseline(this.#records);
@@ -104,8 +106,8 @@ export class FileBaseline {
   #known(...objects: SetupObject[]): Set<string> {
     return new Set(
       objects.flatMap((object) => {
-        const { applied = [], former = [], ...entry } = this.#before.get(objectIdOf(object)) ?? {};
-        return [...valuesOf(entry), ...applied, ...(this.mayRollBack ? [] : former)];
+        const { applied = [], ...entry } = this.#before.get(objectIdOf(object)) ?? {};
+        return [...valuesOf(entry), ...applied];
       }),
     );
   }
@@ -152,9 +154,7 @@ export class FileBaseline {
       else kept.users.push({ ...user, roles: inByteOrder(new Set(granted).intersection(existing)) });
     }
     for (const issuer of issuers) {
-      const current =
-        auth.issuers.find(({ name }) => name === issuer.name) ??
-        auth.issuers.find(({ url, audience }) => url === issuer.url && audience === issuer.audience);
+      const current = this.#storedIssuer(issuer);
       const rules = await this.#mergeRules(issuer, current);
       const merged = this.#mergeSettings(issuer, current);
       if (rules !== undefined)
@@ -166,6 +166,15 @@ export class FileBaseline {
     return { ...this.setup, ...kept, ...(this.#keepsAuthentication() && { authentication: true }) };
   }
 
+  /** The file may have renamed it. */
+  #storedIssuer(listed: Issuer): StoredIssuer | undefined {
+    const { issuers } = this.member.state.auth;
+    return (
+      issuers.find(({ name }) => name === listed.name) ??
+      issuers.find(({ url, audience }) => url === listed.url && audience === listed.audience)
+    );
+  }
+
   /** The file disables authentication only if its own value is known to have changed. */
   #keepsAuthentication(): boolean {
     const { authentication } = this.setup;
@@ -174,8 +183,7 @@ export class FileBaseline {
     this.#after.set(id, { id, grants: authentication === false ? off : "" });
     this.#undone.set(id, new Set([off]));
     if (authentication !== false || !this.member.state.auth.enabled) return false;
-    if (this.mayRollBack && this.#before.get(id)?.grants !== undefined && !this.#known(object).has(off))
-      return false;
+    if (this.#before.get(id)?.grants !== undefined && !this.#known(object).has(off)) return false;
     this.removed.push('"authentication: false"');
     return true;
   }
@@ -197,9 +205,7 @@ export class FileBaseline {
 
   async #mergeRules(issuer: Issuer, current: StoredIssuer | undefined): Promise<Rule[] | undefined> {
     const rules = await this.#merge<Rule>("issuer", issuer.name, {
-      listed: issuer.rules.flatMap(({ user, ...match }) =>
-        Object.entries(match).map(([claim, value]) => ({ claim, value, user })),
-      ),
+      listed: rulesOf(issuer),
       current: current?.rules,
       currentName: current?.name,
       wasDeleted: current === undefined && this.#hasDeletedTwin(issuer),
@@ -234,8 +240,8 @@ export class FileBaseline {
     const merged = current.map((rule) => byMatch.get(matchOf(rule)));
     for (const [at, rule] of current.entries()) {
       const [own, place] = [merged[at], places[at]!];
-      // The edit decides on a rule that it adds or changes. An outdated copy cannot remove or move one.
-      const isKnown = place >= 0 && this.mayRollBack;
+      // The edit decides on a rule that it adds or changes.
+      const isKnown = place >= 0;
       if (own === undefined ? isKnown : place < 0 ? own !== rule : own.user !== rule.user) continue;
       const overtaken = new Set(
         merged.filter((_, other) => other > at && (!isKnown || places[other]! < place)),
@@ -243,18 +249,23 @@ export class FileBaseline {
       if (overtaken.size === 0) continue;
       await this.member.pause(1);
       const above = rules.slice(0, own && rules.indexOf(own)).filter((one) => overtaken.has(one));
-      const access = this.#accessOfUser(rule.user);
-      const narrowed = above.find(({ claim, user }) => {
-        const wider = this.#accessOfUser(user);
-        // A token has only one subject and one email address.
-        return (claim === "group" || claim !== rule.claim) && within(wider)(access) && !within(access)(wider);
-      });
+      const narrowed = above.find(this.#narrowedBy(rule));
       if (narrowed === undefined) continue;
       if (own !== undefined) rules.splice(rules.indexOf(own), 1);
       rules.splice(rules.indexOf(above[0]!), 0, own ?? rule);
       this.#undone.get(objectIdOf(object))?.delete(ids[at]!);
       this.removed.push(`${grantTextOf(narrowed)} of ${objectText(object)} for ${matchOf(rule)}`);
     }
+  }
+
+  /** Returns a function that tells whether `rule` takes access away from a rule below it. */
+  #narrowedBy(rule: Rule): (below: Rule) => boolean {
+    const access = this.#accessOfUser(rule.user);
+    return ({ claim, user }) => {
+      const wider = this.#accessOfUser(user);
+      // A token has only one subject and one email address.
+      return (claim === "group" || claim !== rule.claim) && within(wider)(access) && !within(access)(wider);
+    };
   }
 
   /** Returns the grants that the object should have, or undefined if it stays deleted. */
@@ -277,11 +288,11 @@ export class FileBaseline {
     );
     const undone = new Set(currentIds).difference(new Set(listedIds));
     const currentId = objectIdOf({ kind, name: currentName });
-    this.#undone.set(id, undone).set(currentId, undone);
+    // A renamed issuer loses all grants under its old name, so that they can return with that name.
+    this.#undone.set(currentId, new Set(currentIds)).set(id, undone);
     if (removed.length === 0) return kept;
     // A grant may have been replaced with a narrower one. Dropping that too would lock its clients out.
     const latest = valuesOf(this.#before.get(currentId));
-    const isOutdated = !removedIds.isSubsetOf(latest);
     const scopes = new Set(kept.map(scopeOf));
     // A rule can only replace one that matches the same tokens.
     const holderOf = (grant: Grant) => (kind === "issuer" ? scopeOf(grant) : "");
@@ -291,9 +302,7 @@ export class FileBaseline {
       );
       return (grant: Grant) => limits.get(holderOf(grant))?.(accessOf(grant)) === true;
     };
-    const added = current.filter(
-      (grant, at) => !scopes.has(scopeOf(grant)) && (isOutdated || !latest.has(currentIds[at]!)),
-    );
+    const added = current.filter((grant, at) => !scopes.has(scopeOf(grant)) && !latest.has(currentIds[at]!));
     const narrower = new Map(added.filter(coveredBy(removed)).map((grant) => [scopeOf(grant), grant]));
     for (const keptId of await this.#idsOf([...narrower.values()], textOf)) undone.delete(keptId);
     const isWidened = coveredBy(added.filter((grant) => !narrower.has(scopeOf(grant))));
@@ -332,6 +341,14 @@ export class FileBaseline {
       const password = this.#before.get(id)?.password;
       if (password !== undefined && !this.#after.has(id)) this.#after.set(id, { id, password });
     }
+    // Likewise, the rules of a dropped issuer must not pass for restrictions from outside the file when it is listed again.
+    for (const { name } of auth.issuers) {
+      const id = objectIdOf({ kind: "issuer", name });
+      const { grants, settings } = this.#before.get(id) ?? {};
+      const isListed = this.#after.has(id) || this.#undone.has(id);
+      if (!isListed && grants !== undefined && settings !== undefined)
+        this.#after.set(id, { id, grants, settings });
+    }
     const entries = new Map(this.#before);
     for (const id of new Set([...entries.keys(), ...this.#after.keys()])) {
       const { former = [], applied = [], ...before } = entries.get(id) ?? { id };
@@ -356,15 +373,62 @@ export class FileBaseline {
     return setup;
   }
 
-  /** Adds the setup to the history of an existing baseline. */
-  async remember(plan: Plan, list: "applied" | "former"): Promise<void> {
+  /**
+   * Whether the file would undo a later version: it lists a value that this has dropped, or lifts a restriction. It may
+   * as well be a deliberate revert, so this is only for when no member can show which version an edit started from.
+   */
+  async isOutdated(plan: Plan): Promise<boolean> {
+    if (this.#records.length === 0) return false;
+    const merged = await this.compare();
+    if (merged.authentication === false && this.member.state.auth.enabled) return true;
+    for (const listed of this.#after.values())
+      if (!valuesOf(listed).isDisjointFrom(this.#dropped(listed.id))) return true;
+    for (const { name, password } of merged.users ?? [])
+      if (password !== undefined && (await this.#isDroppedPassword(name, password, plan))) return true;
+    for (const issuer of merged.issuers ?? []) if (await this.#liftsRestriction(issuer)) return true;
+    return false;
+  }
+
+  /** The values that only earlier versions of the file have listed, and that `keelson apply` has not set since. */
+  #dropped(id: string): Set<string> {
+    const { former, applied } = this.#before.get(id) ?? {};
+    return new Set(former).difference(new Set(applied));
+  }
+
+  async #isDroppedPassword(name: string, password: string, { passwords }: Plan): Promise<boolean> {
+    const isAmong = async (values: ReadonlySet<string>): Promise<boolean> => {
+      for (const one of [...values].filter(isPasswordHash))
+        if (await passwords.matches(password, Buffer.from(one))) return true;
+      return false;
+    };
+    const user = { kind: "user", name };
+    // A password that came back has a second hash.
+    return (await isAmong(this.#dropped(objectIdOf(user)))) && !(await isAmong(this.#known(user)));
+  }
+
+  /** Whether the cluster has a narrower rule above one of the issuer's rules, and the file does not. */
+  async #liftsRestriction(issuer: Issuer): Promise<boolean> {
+    const current = this.#storedIssuer(issuer)?.rules ?? [];
+    const places = new Map(rulesOf(issuer).map((rule, at) => [matchOf(rule), at]));
+    const placeOf = (rule: Rule): number => places.get(matchOf(rule)) ?? Infinity;
+    for (const [at, rule] of current.entries()) {
+      const overtaking = current.slice(at + 1).filter((below) => placeOf(below) < placeOf(rule));
+      if (overtaking.length === 0) continue;
+      await this.member.pause(1);
+      if (overtaking.some(this.#narrowedBy(rule))) return true;
+    }
+    return false;
+  }
+
+  /** Adds what `keelson apply` sets to the history of an existing baseline. */
+  async rememberApplied(plan: Plan): Promise<void> {
     if (this.#records.length === 0) return;
     await this.compare();
     await this.#comparePasswords(plan);
     const entries = new Map(this.#before);
     for (const [id, listed] of this.#after) {
       const before = entries.get(id) ?? { id };
-      entries.set(id, withHistory(before, { [list]: [...(before[list] ?? []), ...valuesOf(listed)] }));
+      entries.set(id, withHistory(before, { applied: [...(before.applied ?? []), ...valuesOf(listed)] }));
     }
     recordBaseline(plan, this.#records, [...entries.values()]);
   }

@@ -1,115 +1,19 @@
 /** Applies setups to simulated members. Only bcrypt runs in real time. */
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
-import type { AuditEvent } from "../../api/audit";
 import { type Caller, nobody, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
 import { digestLevel, hardeningLevel } from "../../base/feature-level";
-import { silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
 import { storedRecipients, storedSchedule } from "../../state/backup-records";
 import { recordLimits } from "../../state/database/named-records";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { type BaselineEntry, baselineKind } from "../../state/setup";
 import { passwordLogin } from "../auth/access";
-import { isPassword } from "../auth/passwords";
-import { changeText } from "./diff";
-import { Field, jsonSource } from "./field";
-import { readSetup, type Setup, unknownPassword } from "./setup";
-import { SetupService } from "./setup-service";
-import { StartupApply } from "./startup";
-
-const setupWith = (rootPassword: string, more: Setup = {}): Setup => ({
-  authentication: true,
-  roles: [{ name: "web", permissions: [{ prefix: "web/", access: "read" }] }],
-  users: [
-    { name: "root", password: rootPassword },
-    { name: "web", password: "web's", roles: ["web"] },
-  ],
-  protectedPrefixes: ["web/"],
-  backup: { schedule: "1h", to: ["/backups"] },
-  ...more,
-});
-const validated = (setup: Setup): Setup => readSetup(new Field(jsonSource, setup), undefined);
-
-class Scene {
-  readonly audited: AuditEvent[] = [];
-  onDisk: Setup | undefined;
-
-  constructor(readonly cluster = new Cluster(3).start()) {}
-
-  get member(): Member {
-    return this.cluster.running()[0]!;
-  }
-
-  /** Lets virtual time pass. Resolves with "pending" if `promise` has not settled after `withinMs`. */
-  async settle<Value>(promise: Promise<Value>, withinMs = Infinity): Promise<Value | "pending"> {
-    const settled = Promise.allSettled([promise]);
-    for (let passedMs = 0; Bun.peek.status(promise) === "pending"; passedMs += 20) {
-      if (passedMs >= withinMs) return "pending";
-      this.cluster.clock.run(20);
-      await (withinMs === Infinity ? Bun.sleep(1) : new Promise((resolve) => setImmediate(resolve)));
-    }
-    await settled;
-    this.cluster.clock.run(300);
-    return promise;
-  }
-
-  service(member: Member): SetupService {
-    return new SetupService({
-      member,
-      audit: { record: (_, event) => this.audited.push(event) },
-      bcryptCost: 4,
-    });
-  }
-
-  async apply(setup: Setup, { caller = thisMember, ...options }: ApplyOptions = {}): Promise<string[]> {
-    const all = { dryRun: false, prune: false, probe: async () => {}, ...options };
-    const outcome = await this.settle(
-      this.service(this.member).apply(validated(setup), all, new PlainCall(caller)),
-    );
-    return outcome === "pending" ? expect.unreachable() : outcome.changes.map(changeText);
-  }
-
-  /** Resolves with whether authentication was on when the member was allowed to serve clients. */
-  async start(member: Member, setup: Setup): Promise<boolean> {
-    const parts = {
-      member,
-      service: this.service(member),
-      log: silentLogger,
-      path: "f",
-      onDisk: () => ({ setup: this.onDisk }),
-      setup: validated(setup),
-    };
-    await new StartupApply(parts).allowsClients(() => {});
-    return member.state.auth.enabled;
-  }
-
-  async restart(node: Node, setup: Setup): Promise<void> {
-    this.cluster.crash(node);
-    const member = this.cluster.open(node);
-    await this.settle(member.ready().then(() => this.start(member, setup)));
-  }
-
-  hasRootPassword(password: string): Promise<boolean> {
-    return isPassword(password, this.member.state.auth.user("root")!.password);
-  }
-
-  /** Changes with every write to users, roles or records. */
-  get versions(): string {
-    const { auth, namedRecords } = this.member.state;
-    return `${auth.enabled} ${auth.revision} ${namedRecords.version}`;
-  }
-}
-
-interface ApplyOptions {
-  readonly caller?: Caller;
-  readonly dryRun?: boolean;
-  readonly prune?: boolean;
-  readonly probe?: () => Promise<void>;
-}
+import { type Setup, unknownPassword } from "./setup";
+import { Scene, setupWith, validated } from "./test-support";
 
 describe("apply", () => {
   test("a dry run shows what a real run applies and audits, and a second run writes nothing", async () => {
@@ -355,10 +259,10 @@ describe("at member startup", () => {
     const scene = await tracking(setupWith("one"));
     await scene.apply(setupWith("manual"));
     for (const setup of [setupWith("one", edit), edit, setupWith("one")]) {
-      await scene.restart(scene.cluster.nodes[1]!, setup);
+      await scene.restart(scene.cluster.nodes[0]!, setup);
       expect(await scene.hasRootPassword("manual")).toBe(true);
     }
-    await scene.restart(scene.cluster.nodes[1]!, setupWith("two"));
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("two"));
     expect(await scene.hasRootPassword("two")).toBe(true);
   });
 
@@ -452,22 +356,23 @@ describe("at member startup", () => {
       await (by === "file" ? scene.restart(first, setupWith("leaked")) : scene.apply(setupWith("leaked")));
       await scene.apply(onlyRoot, { prune: true });
       await rewrite(scene, "0", ofOldRelease);
-      await scene.restart(second, setupWith("leaked", edit));
-      expect(scene.member.state.auth.userNames()).toEqual(["root"]);
-      expect(await scene.hasRootPassword("one")).toBe(true);
+      for (const isRecovered of [false, true]) {
+        if (isRecovered) await scene.forgetVersions();
+        await scene.restart(second, setupWith("leaked", edit));
+        expect(scene.member.state.auth.userNames()).toEqual(["root"]);
+        expect(await scene.hasRootPassword("one")).toBe(true);
+      }
     },
   );
 
   test("a copy that became outdated under release 0.5.0 is recognized after the upgrade", async () => {
     const scene = await tracking(setupWith("leaked"));
     const [first, second] = scene.cluster.nodes as [Node, Node];
-    await scene.restart(second, setupWith("two"));
+    for (const password of ["leaked", "two"]) await scene.restart(second, setupWith(password));
     const stored = () => scene.member.state.namedRecords.list(baselineKind).flatMap(({ value }) => value);
     await rewrite(scene, "-1", undefined);
     expect(stored().some(({ former }) => former)).toBe(false);
     await scene.restart(first, setupWith("leaked"));
-    for (let step = 0; step < 500 && !stored().some(({ former }) => former); step++)
-      await scene.settle(Bun.sleep(1));
     await scene.restart(first, setupWith("leaked", edit));
     expect(await scene.hasRootPassword("two")).toBe(true);
   });

@@ -56,7 +56,7 @@ export class SetupService {
       if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
       // The same file may reach a member later, after some of its access was removed.
-      if (!options.dryRun) await new FileBaseline(plan.member, setup).remember(plan, "applied");
+      if (!options.dryRun) await new FileBaseline(plan.member, setup).rememberApplied(plan);
       planKept(setup, plan, this.access.hasFile);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);

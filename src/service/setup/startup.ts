@@ -1,24 +1,21 @@
 /** Applies `--apply-file` when a member starts, and holds clients back until then. `README.md` explains the rules. */
-import { createHash } from "node:crypto";
 import { ownCall } from "../../api/plain-call";
 import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
 import { digestLevel, hardeningLevel } from "../../base/feature-level";
-import { hex16 } from "../../base/ids";
 import type { Logger } from "../../base/log";
-import { shortened } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
-import { rootName } from "../../state/auth/auth-table";
 import { storedRecipients } from "../../state/backup-records";
 import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/setup";
 import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
 import { FileBaseline } from "./file-baseline";
-import { planGranted } from "./granted-access";
+import { listOf, planAction } from "./file-plan";
+import { chooseAction, type FileFacts, FileVersions } from "./file-versions";
+import { wouldDropAccess } from "./granted-access";
 import type { Plan } from "./section";
-import { noteFileRecipients, planFileBackup } from "./sections/backup";
 import { issuersLevel } from "./sections/issuers";
-import { planSetup, type Setup, applyFileWarnings, unknownPassword } from "./setup";
+import { type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
 
 type Host = MemberWith<"cluster" | "conditions" | "state">;
@@ -37,10 +34,12 @@ export interface FileOnDisk {
   readonly problem?: string | undefined;
 }
 
-const listOf = (texts: readonly string[]): string => shortened(texts.join(", "), 300);
-
-class ChangesPending extends Error {}
-class PasswordsUnknown extends Error {}
+/** Ends a comparison without writing its plan. */
+class NotRecorded extends Error {
+  constructor(readonly condition: Condition) {
+    super(condition.text);
+  }
+}
 
 interface StartupParts {
   readonly member: Host;
@@ -52,7 +51,9 @@ interface StartupParts {
 }
 
 export class StartupApply {
-  /** The version of the file that the cluster is known to have applied. */
+  /** Whether the file from the start has been dealt with, even if it has to wait for a rollout. */
+  #isStarted = false;
+  /** The version of the file that is recorded as this member's. */
   #applied: Setup | undefined;
   /** Why the file from the start is not applied. */
   #unapplied = notChecked(conditionName, "The setup file is being applied.");
@@ -65,7 +66,8 @@ export class StartupApply {
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
   #isWaitingPointless = false;
-  #isRemembered = false;
+  /** The version of the record of files in which this member last looked for equal files. */
+  #matchedAt: number | undefined;
 
   /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
   constructor(private readonly parts: StartupParts) {
@@ -78,7 +80,7 @@ export class StartupApply {
   /** Resolves when clients may be served. Calls `waiting` repeatedly until then. Rejects if the member stops. */
   async allowsClients(waiting: () => void): Promise<void> {
     const { member, log, path } = this.parts;
-    while (this.#applied === undefined) {
+    while (!this.#isStarted) {
       if (member.stopping) throw refuse("stopped");
       if (this.#mayServeEarly() && (this.#isWaitingPointless || member.view.leader === 0n))
         return log.warn("serving clients before the setup file is applied; retrying in the background", {
@@ -119,6 +121,8 @@ export class StartupApply {
         notChecked(conditionName, "The setup file is being compared with the cluster.")
       );
     if (this.#applied === undefined) return this.#unapplied;
+    const versions = new FileVersions(this.parts.member);
+    if (versions.isBehind) return notInEffect(versions.upToDateMembers);
     if (this.#removed?.list) {
       const text = "The setup file lists access that was removed from the cluster";
       const remedy = "Remove it from the file too. To grant it again, run keelson apply with the file.";
@@ -147,9 +151,9 @@ export class StartupApply {
   get #edited(): Setup | undefined {
     const { member, onDisk } = this.parts;
     const setup = onDisk()?.setup;
-    // A restore with users removes the record.
-    if (this.#applied !== undefined && member.state.namedRecords.count(appliedFilesKind) === 0)
-      return setup ?? this.#applied;
+    // The file is waiting, or a restore with users has removed the record.
+    if (this.#isStarted && (this.#applied === undefined || !new FileVersions(member).hasOwn))
+      return setup ?? this.#applied ?? this.parts.setup;
     return Bun.deepEquals(setup, this.#applied ?? this.parts.setup) ? undefined : setup;
   }
 
@@ -159,7 +163,7 @@ export class StartupApply {
       // Stop retrying a rejected file once it is edited. A late success would overwrite the corrected setup.
       const isSuperseded =
         this.#unapplied.state === "failed" && this.#edited !== undefined && this.#mayServeEarly();
-      if (this.#applied === undefined && !isSuperseded) await this.#apply();
+      if (!this.#isStarted && !isSuperseded) await this.#apply();
       try {
         if (!member.stopping) await this.#follow();
       } catch (error) {
@@ -183,15 +187,25 @@ export class StartupApply {
   async #apply(): Promise<void> {
     const { member, log, path, setup } = this.parts;
     try {
-      let warnings: string[] | undefined;
-      const { changes } = await this.#commit(async (plan) => {
-        warnings = await planAtStart(setup, member, plan);
+      let outcome!: { facts: FileFacts; warnings: string[] };
+      const committed = await this.#commit(async (plan) => {
+        const versions = new FileVersions(member);
+        const facts = await versions.factsOf(setup, plan);
+        outcome = { facts, warnings: await planAction(chooseAction(facts), setup, versions, plan) };
       });
-      this.#applied = setup;
-      for (const text of warnings ?? []) log.warn(text, { file: path });
-      if (warnings !== undefined)
-        log.info("applied the setup file", { file: path, changes: changes.map(changeText) });
-      else log.info("skipping the setup file: it has not changed since it was last applied", { file: path });
+      const action = chooseAction(outcome.facts);
+      this.#isStarted = true;
+      if (action !== "wait") this.#applied = setup;
+      for (const text of outcome.warnings) log.warn(text, { file: path });
+      const fields = { file: path, changes: committed.changes.map(changeText) };
+      if (action === "apply") log.info("applied the setup file", fields);
+      else if (action === "skip")
+        log.info("skipping the setup file: it has not changed since it was last applied", fields);
+      else
+        log.warn("skipping the setup file: it may be older than the version in effect", {
+          ...fields,
+          remedy: this.#remedyFor(outcome.facts),
+        });
     } catch (error) {
       const problem = isRefusal(error, "olderMembers")
         ? `all members must have connected at least once and run Keelson ${this.#needed.release} or later`
@@ -216,11 +230,11 @@ export class StartupApply {
 
   async #follow(): Promise<void> {
     await this.#updateRecords();
-    await this.#rememberOutdated();
+    await this.#matchEqualFiles();
     const edited = this.#edited;
     if (edited === undefined) this.#changed = undefined;
     // Clients that wait for authentication must not be admitted because of a file that no longer asks for it.
-    else if (this.#applied !== undefined || this.#mayServeEarly()) await this.#compare(edited);
+    else if (this.#isStarted || this.#mayServeEarly()) await this.#compare(edited);
     if (this.#applied !== undefined) await this.#findRemoved(this.#applied);
   }
 
@@ -239,15 +253,18 @@ export class StartupApply {
     });
   }
 
-  /** The history may lack this member's file, because it is bounded, and release 0.5.0 kept none. */
-  async #rememberOutdated(): Promise<void> {
+  /** This member only seems to be behind if an older release has recorded the same file with another hash. */
+  async #matchEqualFiles(): Promise<void> {
     const { member } = this.parts;
     const applied = this.#applied;
-    if (applied === undefined || this.#isRemembered) return;
-    const hashes = member.state.namedRecords.get(appliedFilesKind, appliedFilesName)?.value;
-    if (hashes?.["latest"] !== hashes?.[hex16(member.id)])
-      await this.#commit((plan) => new FileBaseline(member, applied).remember(plan, "former"));
-    this.#isRemembered = true;
+    const version = member.state.namedRecords.versionOf(appliedFilesKind, appliedFilesName);
+    if (applied === undefined || this.#matchedAt === version || !new FileVersions(member).isBehind) return;
+    await this.#commit(async (plan) => {
+      const versions = new FileVersions(member);
+      const { isUnchanged, isInEffect } = await versions.factsOf(applied, plan);
+      if (isUnchanged && isInEffect) await versions.record(applied, plan, { takesEffect: false });
+    });
+    this.#matchedAt = version;
   }
 
   async #findRemoved(setup: Setup): Promise<void> {
@@ -266,91 +283,69 @@ export class StartupApply {
   /** Records an edited file as applied if that changes nothing, because another member or `keelson apply` came first. */
   async #compare(setup: Setup): Promise<void> {
     const { member } = this.parts;
-    const versions = `${member.state.auth.revision} ${member.state.namedRecords.version}`;
+    const { auth, namedRecords } = member.state;
+    const versions = `${auth.revision} ${namedRecords.version} ${new FileVersions(member).upToDateMembers.join()}`;
     if (this.#changed?.versions === versions && Bun.deepEquals(this.#changed.setup, setup)) return;
     try {
-      await this.#commit(async (plan) => {
-        const unknown = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
-        for (const { name } of unknown) plan.keptPasswords.add(name);
-        // An outdated password may come from the environment of this process, so it must not become the baseline.
-        await planAtStart(setup, member, plan, true);
-        if (plan.changes.length > 0) throw new ChangesPending(listOf(plan.changes.map(objectText)));
-        if (unknown.length > 0) throw new PasswordsUnknown();
-      });
+      await this.#commit((plan) => this.#planRecordOnly(setup, plan));
+      this.#isStarted = true;
       this.#applied = setup;
     } catch (error) {
-      if (error instanceof PasswordsUnknown) {
-        const text =
-          "The setup file has a new passwordEnv, which is read at the next start. The rest is applied.";
-        return void (this.#changed = { setup, versions, condition: notChecked(conditionName, text) });
-      }
-      if (!(error instanceof ChangesPending || error instanceof BadSetup)) throw error;
+      if (!(error instanceof NotRecorded || error instanceof BadSetup)) throw error;
       const condition =
         error instanceof BadSetup
           ? this.#failure("is not applied", error.message, correctIt)
-          : this.#failure(
-              "has changes that are not applied",
-              error.message,
-              "Restart one member, or run keelson apply with the file.",
-            );
+          : error.condition;
       this.#changed = { setup, versions, condition };
     }
   }
-}
 
-/** Plans the setup unless it has been applied before, and records it as this member's. Returns warnings if it was planned. */
-async function planAtStart(
-  setup: Setup,
-  member: Host,
-  plan: Plan,
-  isComparison = false,
-): Promise<string[] | undefined> {
-  const { namedRecords, auth } = member.state;
-  const record = namedRecords.get(appliedFilesKind, appliedFilesName);
-  const ids = new Set(member.state.cluster.members().map(({ ID }) => hex16(ID)));
-  const applied = Object.fromEntries(Object.entries(record?.value ?? {}).filter(([id]) => ids.has(id)));
-  const id = hex16(member.id);
-  // The digest covers passwords, so it is stored like one.
-  const digest = createHash("sha256").update(JSON.stringify(setup)).digest("base64");
-  const latest = record?.value["latest"];
-  const matches = (hash: string) => plan.passwords.matches(digest, Buffer.from(hash));
-  // Members with the latest file share its hash, which shows that their next edit is based on it.
-  const shared = latest !== undefined && (await matches(latest)) ? latest : undefined;
-  let known: string | undefined;
-  // A repaired member has a new id. Its file may be outdated, and known only under its former id.
-  for (const hash of new Set(id in applied ? [applied[id]!] : Object.values(record?.value ?? {})))
-    if (known === undefined && (await matches(hash))) known = hash;
-  const isNew = known === undefined || (setup.authentication === true && !auth.enabled);
-  const mayRollBack = isComparison || (latest !== undefined && applied[id] === latest);
-  const warnings = isNew ? await planFile(setup, plan, mayRollBack) : undefined;
-  if (!isNew && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
-  const hash = shared ?? known ?? (await plan.passwords.hash(id, digest));
-  if (isNew || applied[id] !== hash) {
-    const value = { ...applied, [id]: hash, ...(isNew ? { latest: hash } : latest && { latest }) };
-    plan.record(appliedFilesKind, appliedFilesName, value, record?.version ?? 0);
+  /** @throws {NotRecorded} if the file would change more than the records about it. */
+  async #planRecordOnly(setup: Setup, plan: Plan): Promise<void> {
+    const { member } = this.parts;
+    const unknown = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
+    for (const { name } of unknown) plan.keptPasswords.add(name);
+    const versions = new FileVersions(member);
+    const facts = await versions.factsOf(setup, plan);
+    const action = chooseAction(facts);
+    // The plan of a file that has to wait shows what is pending.
+    await planAction(action === "wait" ? "apply" : action, setup, versions, plan);
+    if (plan.changes.length > 0) {
+      const pending = listOf(plan.changes.map(objectText));
+      throw new NotRecorded(
+        this.#failure("has changes that are not applied", pending, this.#remedyFor(facts)),
+      );
+    }
+    // An outdated password may come from the environment of this process, so it must not become the baseline.
+    if (unknown.length > 0) {
+      const text =
+        "The setup file has a new passwordEnv, which is read at the next start. The rest is applied.";
+      throw new NotRecorded(notChecked(conditionName, text));
+    }
+    // A copy from before a user was added changes nothing either. The status would advise deleting that user.
+    if (action === "wait" && facts.upToDateMembers.length > 0 && wouldDropAccess(setup, member.state))
+      throw new NotRecorded(notInEffect(facts.upToDateMembers));
   }
-  return warnings;
+
+  /** How to apply the pending changes. Names only members whose restart would apply them. */
+  #remedyFor(facts: FileFacts): string {
+    const { id, state } = this.parts.member;
+    if (chooseAction(facts) !== "wait") {
+      const name = state.cluster.members().find(({ ID }) => ID === id)?.name || "this member";
+      return `Restart ${name}, or run keelson apply with the file.`;
+    }
+    return facts.upToDateMembers.length > 0
+      ? `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`
+      : "The file would undo a later version. Update it, or run keelson apply with it.";
+  }
 }
 
-/** Plans the file without the access that was removed since it was last applied. Returns warnings. */
-async function planFile(setup: Setup, plan: Plan, mayRollBack: boolean): Promise<string[]> {
-  const { auth, namedRecords } = plan.member.state;
-  const baseline = new FileBaseline(plan.member, setup, mayRollBack);
-  plan.renamesIssuers = true;
-  const { backup, ...others } = await baseline.plan(plan);
-  await planSetup(others, plan);
-  if (backup && planFileBackup(backup, plan, mayRollBack)) baseline.removed.push("the backup recipients");
-  planGranted(setup, plan);
-  const isUntracked =
-    namedRecords.count(baselineKind) === 0 &&
-    auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
-  const access = plan.changes.filter(({ kind }) => ["user", "role", "issuer"].includes(kind));
-  return Object.entries({
-    "the setup file does not restore removed access": baseline.removed,
-    "the setup file does not restore replaced passwords": Array.from(plan.keptPasswords, (name) =>
-      objectText({ kind: "user", name }),
-    ),
-    "the setup file may have restored removed access or replaced passwords, because its previous version is unknown":
-      isUntracked ? access.map(objectText) : [],
-  }).flatMap(([text, list]) => (list.length === 0 ? [] : `${text}: ${listOf(list)}`));
+function notInEffect(upToDateMembers: readonly string[]): Condition {
+  return warning(
+    conditionName,
+    "Another version of the setup file is in effect.",
+    upToDateMembers.length > 0
+      ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
+      : "No member has that version. Run keelson apply with the correct file, and restart one member with it.",
+  );
 }

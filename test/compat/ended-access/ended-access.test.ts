@@ -156,8 +156,7 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
   });
 
   slowTest("the repair of a wiped member revives nothing", async () => {
-    await scene.cluster.wipe(scene.member);
-    await scene.restartWithEdit();
+    await scene.repairWithEdit();
     await expectAccess();
   });
 

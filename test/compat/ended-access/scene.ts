@@ -6,7 +6,7 @@ import type { ClusterMember } from "../../tools/cluster";
 import { TestIssuer } from "../../tools/issuer";
 import { isFullLevel } from "../../tools/level";
 import { ensureReleased } from "../../tools/released";
-import { ask, newSecureCluster, quickFlags, type SecureCluster } from "../../tools/secure-cluster";
+import { ask, logs, newSecureCluster, quickFlags, type SecureCluster } from "../../tools/secure-cluster";
 import { keelsonCommand, scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
 import {
@@ -220,8 +220,11 @@ export class Scene {
     return this.rest("POST", "/apply", { setup: { roles: this.#roles(), users }, prune: true });
   }
 
-  async restart(cluster = this.cluster, flags: readonly string[] = []): Promise<void> {
-    const member = cluster.members[0]!;
+  async restart(
+    cluster = this.cluster,
+    flags: readonly string[] = [],
+    member = cluster.members[0]!,
+  ): Promise<void> {
     await member.stop();
     await cluster.launch(member, { flags });
     await cluster.voters();
@@ -233,6 +236,17 @@ export class Scene {
   restartWithEdit(cluster = this.cluster): Promise<void> {
     this.#writeSetup();
     return this.restart(cluster);
+  }
+
+  /** A repaired member is behind, so its edited file waits for the restart of another member. */
+  async repairWithEdit(): Promise<void> {
+    const { cluster, member } = this;
+    await cluster.wipe(member);
+    this.#writeSetup();
+    await cluster.launch(member);
+    await cluster.voters();
+    await logs(member, "it may be older than the version in effect");
+    await this.restart(cluster, [], cluster.members[1]);
   }
 
   /** Takes a backup, and copies the destination to the folder `name`. */

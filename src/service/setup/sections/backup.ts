@@ -101,10 +101,9 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>)
 
 /**
  * Plans the section for `--apply-file`, which never brings back a removed recipient, because its identity may have leaked.
- * Nor does it disable encryption. A list that the file has had before is applied again only with `mayRollBack`.
- * Returns true if other recipients than the file's are kept.
+ * Nor does it disable encryption. Returns true if other recipients than the file's are kept.
  */
-export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayRollBack: boolean): boolean {
+export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boolean {
   if (recipients === undefined) {
     planBackup(rest, plan);
     return false;
@@ -114,7 +113,7 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
   const inherited = plan.member.state.lineage?.lastRecipients?.replacedRecipients;
   const replacedRecipients = replacedOf(stored, stored.replacedRecipients, inherited);
   const checksum = recipientsChecksum(...recipients);
-  const isKnown = mayRollBack ? lists[0] === checksum : lists.includes(checksum);
+  const isKnown = lists[0] === checksum;
   const hasReplaced = checksumsOf(recipients).some((one) => replacedRecipients.includes(one));
   const differs = recipients.join() !== current.join();
   // Enabling encryption again discloses nothing.
@@ -124,6 +123,13 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan, mayR
   const wanted = differs && !isKept ? { ...rest, recipients } : rest;
   planBackup(wanted, plan, isNoted ? undefined : { fileRecipients, replacedRecipients });
   return isKept;
+}
+
+/** Whether the recipients are those of an earlier version of the file. */
+export function listsEarlierRecipients(wanted: Wanted | undefined, { member }: Plan): boolean {
+  if (wanted?.recipients === undefined) return false;
+  const lists = storedSchedule(member.state.namedRecords)?.fileRecipients ?? [];
+  return lists.indexOf(recipientsChecksum(...wanted.recipients)) > 0;
 }
 
 /** The schedule's record, including what a recovered or upgraded cluster has not stored yet. */

@@ -5,6 +5,7 @@ import { pick } from "../draw";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
+import { takeOverSetupFile } from "./setup-file";
 
 /** Waits until no unencrypted file is being written any more, and then requires all new files to be encrypted. */
 async function requireEncryption({ schedule, plainData, journal }: World): Promise<void> {
@@ -41,6 +42,7 @@ async function editOutdatedFile(world: World): Promise<void> {
       return status.schedule?.maxAge === maxAge && status;
     });
   };
+  await takeOverSetupFile(world, member);
   await restartWith("26h");
   const key = secrets.newAgeKey();
   await schedule.set([key]);

@@ -10,13 +10,16 @@ import { secureUrl } from "../members";
 import { newSecret } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
+import { takeOverSetupFile } from "./setup-file";
 
 interface Login {
   readonly name: string;
   readonly password: string;
 }
 
-/** Each file has `authentication: false`, as if it were from before authentication was enabled. */
+/** As if an outdated copy were from before authentication was enabled. */
+const open: Setup = { authentication: false };
+
 async function restartWithFile(
   world: World,
   member: ClusterMember,
@@ -28,10 +31,7 @@ async function restartWithFile(
     name,
     passwordFile: secrets.write(`${member.name}-${name}`, password),
   }));
-  const path = secrets.write(
-    `${newSecret()}.yaml`,
-    JSON.stringify({ authentication: false, users, ...more }),
-  );
+  const path = secrets.write(`${newSecret()}.yaml`, JSON.stringify({ users, ...more }));
   await restart(world, member, [`--apply-file=${path}`]);
   await journal.until(`${member.name} applies its setup file`, async () =>
     member
@@ -83,7 +83,7 @@ async function editAfterChanges(
   await restartWithFile(world, member, [], { roles, issuers: edited });
   const newest = issuer("kept", { newest: "pod", b: "root", c: "root" });
   await restartWithFile(world, member, [login], { roles, issuers: edited.with(0, newest) });
-  await restartWithFile(world, outdated, [], { roles, issuers: edited });
+  await restartWithFile(world, outdated, [], { ...open, roles, issuers: edited });
   await checkRejected(world, login);
   for (const setup of [
     { roles },
@@ -101,6 +101,21 @@ async function editAfterChanges(
   await operator.remove(`/roles/${login.name}`);
 }
 
+/** Tries a new password on one member, reverts it, and rolls it out from another. Then only `tried` gets a newer one. */
+async function rollOutAfterTrial(
+  world: World,
+  tried: ClusterMember,
+  other: ClusterMember,
+  login: Login,
+): Promise<void> {
+  const changed = { ...login, password: newSecret() };
+  await restartWithFile(world, other, [login]);
+  for (const one of [changed, login]) await restartWithFile(world, tried, [one]);
+  for (const member of [other, tried]) await restartWithFile(world, member, [changed]);
+  await checkRejected(world, login);
+  await restartWithFile(world, tried, [{ ...login, password: newSecret() }]);
+}
+
 /** Both actions are calm, because a member that crashes restarts without their flags. */
 export const outdatedSetupFile: Action = {
   isCalm: true,
@@ -109,14 +124,16 @@ export const outdatedSetupFile: Action = {
     const [first, second] = shuffled(rng, members.serving) as [ClusterMember, ClusterMember];
     const newLogin = (): Login => ({ name: `listed-${rng.below(1_000_000)}`, password: newSecret() });
     const [reset, deleted] = [newLogin(), newLogin()];
+    await takeOverSetupFile(world, first);
     await restartWithFile(world, first, [reset]);
-    await restartWithFile(world, first, [{ ...reset, password: newSecret() }]);
+    await rollOutAfterTrial(world, first, second, reset);
     await operator.send("POST", "/apply", { setup: { users: [deleted] } });
     await operator.remove(`/users/${deleted.name}`);
-    await restartWithFile(world, second, [reset, deleted]);
+    await restartWithFile(world, second, [reset, deleted], open);
+    await restartWithFile(world, first, [{ ...reset, password: newSecret() }, deleted]);
     for (const login of [reset, deleted]) await checkRejected(world, login);
     await operator.remove(`/users/${reset.name}`);
-    await editAfterChanges(world, second, first, newLogin());
+    await editAfterChanges(world, first, second, newLogin());
     for (const member of [first, second]) await restart(world, member);
   },
 };

@@ -1,0 +1,61 @@
+/** Plans what `--apply-file` changes in the cluster, once `file-versions.ts` has chosen the action. */
+import { shortened } from "../../base/text/format";
+import { inByteOrder, rootName } from "../../state/auth/auth-table";
+import { baselineKind } from "../../state/setup";
+import { objectText } from "./diff";
+import { FileBaseline } from "./file-baseline";
+import type { FileAction, FileVersions } from "./file-versions";
+import { planGranted } from "./granted-access";
+import type { Plan } from "./section";
+import { noteFileRecipients, planFileBackup } from "./sections/backup";
+import { planSetup, type Setup } from "./setup";
+
+export const listOf = (texts: readonly string[]): string => shortened(texts.join(", "), 300);
+
+/** Returns warnings for the log. `versions` must be those that the action was chosen with. */
+export async function planAction(
+  action: FileAction,
+  setup: Setup,
+  versions: FileVersions,
+  plan: Plan,
+): Promise<string[]> {
+  if (action !== "wait") await versions.record(setup, plan, { takesEffect: action === "apply" });
+  if (action === "apply") return planFile(setup, plan);
+  if (action === "skip" && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
+  await planAuthentication(setup, plan);
+  return [];
+}
+
+/** A member must not serve without the authentication that its file requires, whichever version that is. */
+async function planAuthentication({ authentication, users = [] }: Setup, plan: Plan): Promise<void> {
+  const { auth } = plan.member.state;
+  if (authentication !== true || auth.enabled) return;
+  // Authentication cannot be enabled without root. If root exists, it keeps its password and its roles.
+  const listed = users.find(({ name }) => name === rootName)!;
+  const roles = inByteOrder(new Set([rootName, ...(auth.user(rootName)?.roles ?? [])]));
+  plan.keptPasswords.add(rootName);
+  await planSetup({ users: [{ ...listed, roles }], authentication }, plan);
+}
+
+/** Plans the file without the access that was removed since it was last applied. Returns warnings. */
+async function planFile(setup: Setup, plan: Plan): Promise<string[]> {
+  const { auth, namedRecords } = plan.member.state;
+  const baseline = new FileBaseline(plan.member, setup);
+  plan.renamesIssuers = true;
+  const { backup, ...others } = await baseline.plan(plan);
+  await planSetup(others, plan);
+  if (backup && planFileBackup(backup, plan)) baseline.removed.push("the backup recipients");
+  planGranted(setup, plan);
+  const isUntracked =
+    namedRecords.count(baselineKind) === 0 &&
+    auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
+  const access = plan.changes.filter(({ kind }) => ["user", "role", "issuer"].includes(kind));
+  return Object.entries({
+    "the setup file does not restore removed access": baseline.removed,
+    "the setup file does not restore replaced passwords": Array.from(plan.keptPasswords, (name) =>
+      objectText({ kind: "user", name }),
+    ),
+    "the setup file may have restored removed access or replaced passwords, because its previous version is unknown":
+      isUntracked ? access.map(objectText) : [],
+  }).flatMap(([text, list]) => (list.length === 0 ? [] : `${text}: ${listOf(list)}`));
+}

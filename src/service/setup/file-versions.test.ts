@@ -1,0 +1,226 @@
+/** Which version of the setup file is in effect after edits, reverts and restarts of simulated members. */
+import { describe, expect, test } from "bun:test";
+import { pick, shuffled } from "../../../test/faults/everything/draw";
+import type { Node } from "../../../test/sim/cluster";
+import { isFullLevel } from "../../../test/tools/level";
+import { generateIdentity } from "../../base/crypto/age/keys";
+import { hex16 } from "../../base/ids";
+import { SeededRng } from "../../base/rng";
+import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { hashPassword } from "../auth/passwords";
+import type { Setup } from "./setup";
+import { Scene, setupWith, validated } from "./test-support";
+
+async function startedWith(setup: Setup): Promise<[Scene, Node, Node, Node]> {
+  const scene = new Scene();
+  await scene.settle(Promise.all(scene.cluster.running().map((member) => scene.start(member, setup))));
+  return [scene, ...(scene.cluster.nodes as [Node, Node, Node])];
+}
+
+/** Waits until the member's condition, as root sees it, contains `part`. */
+async function expectStatus(scene: Scene, { member }: Node, part: string): Promise<void> {
+  const status = (): string => {
+    const found = member!.conditions.list().find(({ name }) => name === "setup-file")!;
+    const { text, remedy = "" } = found.forRoot ?? found;
+    return `${found.advisory ? "warning" : found.state}: ${text} ${remedy}`;
+  };
+  for (let step = 0; step < 500 && !status().includes(part); step++) await scene.settle(Bun.sleep(1));
+  expect(status()).toContain(part);
+}
+
+const pending = (scene: Scene, setup: Setup) => scene.apply(setup, { dryRun: true });
+
+describe("a member that is behind", () => {
+  test("applies nothing, and names the member whose restart would", async () => {
+    const [scene, m1, m2, m3] = await startedWith(setupWith("one"));
+    await scene.restart(m1, setupWith("two"));
+    await expectStatus(scene, m3, "warning: Another version of the setup file is in effect.");
+    await expectStatus(scene, m3, "is that of m1.");
+    const before = scene.versions;
+    const edited = setupWith("three", { protectedPrefixes: ["new/"] });
+    await scene.restart(m2, edited);
+    await expectStatus(
+      scene,
+      m2,
+      'user "root", protected prefix "new/". Restart m1 with the same file, or run',
+    );
+    expect(scene.versions).toBe(before);
+    await scene.restart(m1, edited);
+    expect(await pending(scene, edited)).toEqual([]);
+    await expectStatus(scene, m2, "verified");
+  });
+
+  test("has the version in effect after keelson apply", async () => {
+    const [scene, m1, m2] = await startedWith(setupWith("one"));
+    await scene.restart(m1, setupWith("two"));
+    await scene.restart(m2, setupWith("three"));
+    await scene.apply(setupWith("three"));
+    await expectStatus(scene, m2, "verified");
+    await scene.restart(m2, setupWith("four"));
+    expect(await scene.hasRootPassword("four")).toBe(true);
+  });
+
+  test("is asked to restart once the version that it has edited is back", async () => {
+    const [scene, m1, m2] = await startedWith(setupWith("one"));
+    await scene.restart(m1, setupWith("two"));
+    await scene.restart(m2, setupWith("three"));
+    await scene.restart(m1, setupWith("one"));
+    await expectStatus(scene, m2, "Restart m2, or run keelson apply");
+    await scene.restart(m2, setupWith("three"));
+    expect(await scene.hasRootPassword("three")).toBe(true);
+  });
+
+  test("does not take over with a copy that only lacks newer users", async () => {
+    const [root, web] = setupWith("one").users!;
+    const [scene, m1, m2] = await startedWith(setupWith("one", { users: [root!] }));
+    await scene.restart(m1, setupWith("one", { users: [root!, web!] }));
+    await scene.restart(m2, setupWith("one", { users: [root!], protectedPrefixes: [] }));
+    await expectStatus(scene, m2, "is that of m1.");
+    await expectStatus(scene, m1, "verified");
+  });
+
+  test.each([
+    ["keeps root's password", [{ name: "root", password: "two" }], "two"],
+    ["creates root if there is none", [], "listed"],
+  ])("enables authentication, and %s", async (_, users, password) => {
+    const [scene, m1, m2] = await startedWith({ users: [] });
+    await scene.restart(m1, { users, protectedPrefixes: ["new/"] });
+    await scene.restart(m2, setupWith("listed"));
+    const { auth } = m2.member!.state;
+    expect([auth.enabled, auth.userNames()]).toEqual([true, ["root"]]);
+    expect(await scene.hasRootPassword(password)).toBe(true);
+  });
+});
+
+test("files that release 0.6.0 has recorded with different hashes count as equal", async () => {
+  const [scene, m1, m2, m3] = await startedWith(setupWith("one"));
+  const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;
+  const digest = Bun.SHA256.hash(JSON.stringify(validated(setupWith("one"))), "base64");
+  const latest = await hashPassword(digest, 4);
+  scene.cluster.crash(m3);
+  await scene.rewriteVersions({ ...stored, latest, [hex16(m1.member!.id)]: latest });
+  await expectStatus(scene, m2, "verified");
+  await scene.restart(m3, setupWith("two"));
+  expect(await scene.hasRootPassword("two")).toBe(true);
+});
+
+/** Each rule is written as GROUP:USER. */
+function issuerWith(rules: string, name = "corp"): NonNullable<Setup["issuers"]>[number] {
+  const listed = rules.split(" ").map((one) => ({ group: one[0]!, user: one.slice(2) }));
+  return { name, url: "https://login.example.com", audience: "keelson", rules: listed };
+}
+
+describe("if no member has the version in effect, as after a recovery", () => {
+  const withRules = (rules: string) => setupWith("one", { issuers: [issuerWith(rules)] });
+  const withRecipients = (...recipients: string[]) =>
+    setupWith("one", { backup: { schedule: "1h", to: ["/backups"], recipients } });
+  const [first, second] = [generateIdentity().recipient, generateIdentity().recipient];
+  const edit = { protectedPrefixes: ["edit/"] };
+
+  test.each([
+    ["a replaced password", setupWith("one"), setupWith("two")],
+    ["a removed permission", setupWith("one"), setupWith("one", { roles: [{ name: "web" }] })],
+    ["disabled authentication", setupWith("one", { authentication: false }), setupWith("one")],
+    ["a rule that was narrowed", withRules("a:root"), withRules("b:web a:root")],
+    ["rules that were reordered", withRules("a:root b:web"), withRules("b:web a:root")],
+    ["fewer backup recipients", withRecipients(first), withRecipients(first, second)],
+  ])("a file with %s waits for keelson apply", async (_, earlier, later) => {
+    const [scene, m1, m2] = await startedWith(earlier);
+    await scene.restart(m1, later);
+    await scene.forgetVersions();
+    const before = scene.versions;
+    await scene.restart(m2, { ...earlier, ...edit });
+    await expectStatus(scene, m2, "The file would undo a later version.");
+    expect(scene.versions).toBe(before);
+    await scene.apply({ ...earlier, ...edit });
+    await expectStatus(scene, m2, "verified");
+  });
+
+  test.each([
+    ["a new password", setupWith("two"), setupWith("three")],
+    ["a password that was reverted before", setupWith("two"), setupWith("one")],
+    ["one wide rule less", withRules("a:root b:web"), withRules("b:web")],
+  ])("a file with %s is applied", async (_, earlier, later) => {
+    const [scene, m1, m2] = await startedWith(setupWith("one"));
+    await scene.restart(m1, earlier);
+    if (Bun.deepEquals(later, setupWith("one"))) await scene.restart(m1, later);
+    await scene.forgetVersions();
+    await scene.restart(m2, { ...later, ...edit });
+    expect(await pending(scene, { ...later, ...edit })).toEqual([]);
+  });
+});
+
+/** Draws from few values, so that different files often share some, and values come back. */
+function drawSetup(rng: SeededRng): Setup {
+  const some = <Item>(...items: Item[]): Item[] => items.filter(() => rng.below(3) > 0);
+  const password = (): string => pick(rng, ["one", "two", "three"]);
+  const permission = (prefix: string) => ({ prefix, access: pick(rng, ["read", "readwrite"] as const) });
+  const roles = some("web", "jobs").map((name) => ({
+    name,
+    permissions: some(permission("a/"), permission("a/b/")),
+  }));
+  const users = some("web", "jobs").map((name) => ({
+    name,
+    ...(rng.below(4) === 0 ? { noPassword: true } : { password: password() }),
+    roles: some(...roles.map((role) => role.name)),
+  }));
+  const names = ["root", ...users.map(({ name }) => name)];
+  const rules = shuffled(rng, ["a", ...some("b", "c")]).map((group) => `${group}:${pick(rng, names)}`);
+  const issuer = issuerWith(rules.join(" "), pick(rng, ["corp", "company"]));
+  return {
+    authentication: true,
+    roles,
+    users: [{ name: "root", password: password() }, ...users],
+    issuers: some({ ...issuer, groupsClaim: pick(rng, ["groups", "roles"]) }),
+    protectedPrefixes: some("a/", "b/"),
+    backup: { schedule: pick(rng, ["1h", "2h"]), to: ["/backups"] },
+  };
+}
+
+// Seed 8 drops an issuer and lists it again. Seed 37 renames one, and renames it back.
+const seeds = isFullLevel ? Array.from({ length: 100 }, (_, at) => at + 1) : [1, 2, 3, 4, 8, 37];
+
+test.each(seeds)("once all members have restarted with one file, it is applied (seed %i)", async (seed) => {
+  const rng = new SeededRng(seed);
+  const files = Array.from({ length: 4 }, () => drawSetup(rng));
+  const [scene, ...nodes] = await startedWith(files[0]!);
+  /** The index of each member's file, and whether the member has restarted since that was written. */
+  const machines = nodes.map((node) => ({ node, file: 0, hasRestarted: true }));
+  type Machine = (typeof machines)[number];
+  const steps: string[] = [];
+
+  async function write(machine: Machine, file: number): Promise<void> {
+    steps.push(`${machine.node.name} gets file ${file}`);
+    Object.assign(machine, { file, hasRestarted: false });
+    scene.disks.set(machine.node.member!.id, validated(files[file]!));
+    // The running member may or may not notice the edit before the next step.
+    if (rng.below(3) === 0) await scene.settle(scene.member.pause(600));
+  }
+
+  async function restart(machine: Machine): Promise<void> {
+    steps.push(`${machine.node.name} restarts`);
+    await scene.restart(machine.node, files[machine.file]!);
+    machine.hasRestarted = true;
+    if (machines.every(({ file, hasRestarted }) => hasRestarted && file === machine.file))
+      expect(await pending(scene, files[machine.file]!), steps.join("\n")).toEqual([]);
+  }
+
+  for (let round = 0; round < 4; round++) {
+    for (let trials = rng.below(4); trials > 0; trials--) {
+      const machine = pick(rng, machines);
+      const original = machine.file;
+      await write(machine, rng.below(files.length));
+      if (rng.below(4) > 0) await restart(machine);
+      if (rng.below(2) === 0) await write(machine, original);
+      await restart(pick(rng, [machine, ...machines]));
+    }
+    const file = rng.below(files.length);
+    const isShared = rng.below(2) === 0;
+    for (const machine of isShared ? machines : []) await write(machine, file);
+    for (const machine of shuffled(rng, machines)) {
+      if (!isShared) await write(machine, file);
+      await restart(machine);
+    }
+  }
+  for (const node of nodes) await expectStatus(scene, node, "verified");
+});

@@ -1,0 +1,148 @@
+/**
+ * One version of the setup file is in effect. Decides whether a member's file may replace it, and records which version
+ * each member has. `README.md` explains why.
+ */
+import { createHash } from "node:crypto";
+import { hex16 } from "../../base/ids";
+import type { MemberWith } from "../../member/member";
+import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { FileBaseline } from "./file-baseline";
+import type { Plan } from "./section";
+import { listsEarlierRecipients } from "./sections/backup";
+import type { Setup } from "./setup";
+
+type Host = MemberWith<"state">;
+
+/** The record's key for the version in effect. The other keys are member ids. */
+const inEffectKey = "latest";
+
+export interface FileFacts {
+  /** False in a new or recovered cluster, and until the first edit after release 0.4.0. */
+  readonly hasVersionInEffect: boolean;
+  /** The file is that version. */
+  readonly isInEffect: boolean;
+  /** The file is this member's previous one. A new or repaired member has none, so any member's counts. */
+  readonly isUnchanged: boolean;
+  /** The names of the current members that have the version in effect. */
+  readonly upToDateMembers: readonly string[];
+  /** This member is one of them. */
+  readonly wasUpToDate: boolean;
+  /** The file would undo a later one. Only examined if no member is up to date. */
+  readonly isOutdated: boolean;
+  /** The file requires authentication, and that is disabled. */
+  readonly lacksAuthentication: boolean;
+}
+
+/**
+ * - `apply`: the file is applied, and becomes the version in effect.
+ * - `skip`: the file has been applied before. It is only recorded as this member's.
+ * - `wait`: the member is behind. The file is neither applied nor recorded.
+ */
+export type FileAction = "apply" | "skip" | "wait";
+
+export function chooseAction(facts: FileFacts): FileAction {
+  // A restart undoes nothing that was changed outside the file, unless that has left the cluster open.
+  if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
+  // Fast-forward only: an edit counts if it was made to the version in effect.
+  if (facts.upToDateMembers.length > 0) {
+    if (facts.wasUpToDate) return "apply";
+    return facts.isUnchanged ? "skip" : "wait";
+  }
+  // An upgrade from 0.4.0 is not an edit.
+  if (!facts.hasVersionInEffect && facts.isUnchanged) return "skip";
+  // No rollout can reach the version in effect any more, so only the file's content can show its age.
+  return facts.isOutdated ? "wait" : "apply";
+}
+
+/** Which version each member has, as the record says. Versions are salted hashes of a file's content. */
+export class FileVersions {
+  readonly #stored: Readonly<Record<string, string>>;
+  readonly #recordVersion: number;
+  readonly #id: string;
+
+  constructor(private readonly member: Host) {
+    const record = member.state.namedRecords.get(appliedFilesKind, appliedFilesName);
+    this.#stored = record?.value ?? {};
+    this.#recordVersion = record?.version ?? 0;
+    this.#id = hex16(member.id);
+  }
+
+  get hasOwn(): boolean {
+    return this.#id in this.#stored;
+  }
+
+  /** Whether another version has taken effect since this member's file was recorded. */
+  get isBehind(): boolean {
+    return inEffectKey in this.#stored && !this.#isUpToDate(this.#id);
+  }
+
+  get upToDateMembers(): string[] {
+    return this.member.state.cluster
+      .members()
+      .filter(({ ID }) => this.#isUpToDate(hex16(ID)))
+      .map(({ ID, name }) => name || hex16(ID))
+      .toSorted();
+  }
+
+  #isUpToDate(id: string): boolean {
+    return id in this.#stored && this.#stored[id] === this.#stored[inEffectKey];
+  }
+
+  async factsOf(setup: Setup, plan: Plan): Promise<FileFacts> {
+    const equal = await this.#equalTo(setup, plan);
+    const [own, inEffect] = [this.#stored[this.#id], this.#stored[inEffectKey]];
+    const { upToDateMembers } = this;
+    return {
+      hasVersionInEffect: inEffect !== undefined,
+      isInEffect: inEffect !== undefined && equal.includes(inEffect),
+      isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
+      upToDateMembers,
+      wasUpToDate: this.#isUpToDate(this.#id),
+      isOutdated: upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan)),
+      lacksAuthentication: setup.authentication === true && !this.member.state.auth.enabled,
+    };
+  }
+
+  /**
+   * Records the file as this member's. All equal files get the same hash, because only that shows later who has the
+   * version in effect. Releases up to 0.6.0 hash a reverted file anew.
+   */
+  async record(setup: Setup, plan: Plan, { takesEffect }: { readonly takesEffect: boolean }): Promise<void> {
+    const equal = await this.#equalTo(setup, plan);
+    const hash = equal[0] ?? (await plan.passwords.hash(this.#id, digestOf(setup)));
+    const keys = new Set([inEffectKey, ...this.member.state.cluster.members().map(({ ID }) => hex16(ID))]);
+    const kept = Object.entries(this.#stored)
+      .filter(([key]) => keys.has(key))
+      .map(([key, one]) => [key, equal.includes(one) ? hash : one] as const);
+    const value = {
+      ...Object.fromEntries(kept),
+      [this.#id]: hash,
+      ...(takesEffect && { [inEffectKey]: hash }),
+    };
+    // The entry of a removed member alone is no reason to write: it identifies the file when that member is repaired.
+    const hasChanged = Object.entries(value).some(([key, one]) => this.#stored[key] !== one);
+    if (takesEffect || hasChanged)
+      plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
+  }
+
+  /** The stored hashes of files with this content. That of the version in effect comes first. */
+  async #equalTo(setup: Setup, { passwords }: Plan): Promise<string[]> {
+    const digest = digestOf(setup);
+    const equal: string[] = [];
+    for (const hash of new Set([this.#stored[inEffectKey], ...Object.values(this.#stored)]))
+      if (hash !== undefined && (await passwords.matches(digest, Buffer.from(hash)))) equal.push(hash);
+    return equal;
+  }
+}
+
+/** The digest covers passwords, so it is stored like one. */
+function digestOf(setup: Setup): string {
+  return createHash("sha256").update(JSON.stringify(setup)).digest("base64");
+}
+
+async function undoesLaterFile(setup: Setup, plan: Plan): Promise<boolean> {
+  return (
+    listsEarlierRecipients(setup.backup, plan) ||
+    (await new FileBaseline(plan.member, setup).isOutdated(plan))
+  );
+}
