@@ -14,7 +14,7 @@ import { isNothing, isTemplate, pairsOf, resolved, templateProblem, YamlFile } f
 import { passwordBytesMax } from "../auth/passwords";
 import { BadSetup, Field, type Source } from "./field";
 import type { PasswordSources } from "./section";
-import { readSetup, type Setup } from "./setup";
+import { readSetup, type Setup, unknownPassword } from "./setup";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -70,6 +70,33 @@ interface Hooks {
 
 /** Throws {@link BadUsage} with the line and the fix. */
 export function parseSetupFile(bytes: Uint8Array, origin: Origin): Setup {
+  return parseWith(passwordSources(origin), bytes, origin);
+}
+
+interface SetupOutline {
+  /** With a placeholder for each password. */
+  readonly setup: Setup;
+  /** As written, so they may be relative to the setup file. */
+  readonly passwordFiles: readonly string[];
+  readonly passwordVariables: readonly string[];
+}
+
+/** Finds out where the passwords are, without reading them. Throws {@link BadUsage}. */
+export function outlineSetupFile(bytes: Uint8Array, name: string): SetupOutline {
+  const [passwordFiles, passwordVariables]: [string[], string[]] = [[], []];
+  const noteIn = (list: string[]) => (field: Field) => {
+    list.push(field.text());
+    return unknownPassword;
+  };
+  const sources = { fromFile: noteIn(passwordFiles), fromVariable: noteIn(passwordVariables) };
+  return { setup: parseWith(sources, bytes, { name }), passwordFiles, passwordVariables };
+}
+
+function parseWith(
+  passwords: PasswordSources,
+  bytes: Uint8Array,
+  origin: Pick<Origin, "name" | "warn">,
+): Setup {
   const file = new YamlFile(bytes, origin.name);
   const { document, lostValues } = file;
   if (lostValues[0] !== undefined) throw new BadUsage(lostValues[0]);
@@ -84,10 +111,7 @@ export function parseSetupFile(bytes: Uint8Array, origin: Origin): Setup {
     },
   });
   try {
-    return readSetup(
-      new Field(yamlSource(file, document, origin.name), document.contents),
-      passwordSources(origin),
-    );
+    return readSetup(new Field(yamlSource(file, document, origin.name), document.contents), passwords);
   } catch (error) {
     throw error instanceof BadSetup ? new BadUsage(error.message) : error;
   }

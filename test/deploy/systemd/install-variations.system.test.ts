@@ -77,6 +77,46 @@ for (const [folder, kind] of [
     expect(await machine.run("keelson ctl user get web")).not.toContain("root");
   });
 
+variation("an edit of a copied setup file may name new password files", async (machine) => {
+  const edit = (roles: string, name: string) =>
+    `mkdir -p $(dirname ${name}); echo new > ${name}; ${setupWith(roles)} | sed s,web.password,${name}, > apply.yaml`;
+  const roles = () => machine.run("keelson ctl user get web");
+  await machine.run(`echo secret > web.password; ${setupWith("root")} > apply.yaml`);
+  await start(machine, "keelson --apply-file apply.yaml");
+  await succeeds(machine, forced);
+
+  await machine.run(`${edit("", "new.password")}; systemctl restart keelson`);
+  expect(await roles()).not.toContain("root");
+  await succeeds(machine, `${edit("root", "more/web")}; ${forced}`);
+  expect(await roles()).toContain("root");
+  await machine.run(`echo renewed > more/web; ${refresh}; cmp more/web /etc/keelson/more/web`);
+  expect(await succeeds(machine, forced)).toBe("");
+
+  // A new name replaces none of the installer's own files, and a link is not followed to a file of root's.
+  const unchanged = "grep -q more/web /etc/keelson/apply.yaml; test -s /run/keelson-install/outdated-copies";
+  for (const name of ["keelson.env", "unfinished-install.json", "../admin/outside"])
+    await machine.run(`${edit("", name)}; ${refresh}; ${unchanged}`);
+  await machine.run(`${edit("", "link")}; ln -sf /etc/machine-id link; ${refresh}; ${unchanged}`);
+});
+
+variation(
+  "the plan warns once of copies that follow their originals, and its advice ends them",
+  async (machine) => {
+    await machine.run(`echo secret > web.password; ${setupWith("")} > apply.yaml; keelson keygen master.key`);
+    await start(machine, "keelson --apply-file apply.yaml --encryption-key-file master.key");
+    const warnings = (await succeeds(machine, forced)).match(/warning: .*/g);
+    expect(warnings).toEqual([
+      expect.stringContaining("cannot read: /home/admin/apply.yaml. To avoid the copies"),
+    ]);
+    expect(await succeeds(machine, forced)).toBe("");
+    await machine.run("install -m 640 -g keelson apply.yaml web.password /srv");
+    expect(await succeeds(machine, `${forced} -- --apply-file /srv/apply.yaml`)).not.toContain(
+      "using copies",
+    );
+    expect(await machine.run("cat /etc/keelson/keelson.env")).toContain("=/srv/apply.yaml");
+  },
+);
+
 variation(
   "the status names a copy that cannot be updated, until the next run takes its original",
   async (machine) => {
@@ -86,10 +126,10 @@ variation(
     await start(machine, "keelson --apply-file apply.yaml --config-file k.yaml");
     await succeeds(machine, forced);
     await machine.run(
-      `cp web.password new.password; sed -i s/web.password/new.password/ apply.yaml; systemctl restart keelson`,
+      `install -o admin web.password new.password; sed -i s/web.password/new.password/ apply.yaml; systemctl restart keelson`,
     );
     await machine.untilSucceeds(outdated);
-    expect(await succeeds(machine, forced)).toContain("passwordFile: no such file in /etc/keelson");
+    expect(await succeeds(machine, forced)).toContain("new.password has another owner than the setup file");
     await succeeds(machine, `${forced} -- --apply-file apply.yaml`);
     await machine.untilSucceeds(`test -z "$( ${outdated})"; cmp apply.yaml /etc/keelson/apply.yaml`);
 
@@ -330,13 +370,13 @@ variation(
       "keelson --apply-file apply.yaml --certs-dir certs --client-cert-auth=false --listen-client-urls http://127.0.0.1:2379,https://127.0.0.1:2479",
     );
     await succeeds(machine, forced);
-    for (const path of ["/home/admin/new", "/srv/new", "new"]) {
+    for (const path of ["/home/admin/new", "/srv/new", "own"]) {
       await machine.run(`(cd /etc/keelson; install -m 600 web.password ${path})
       ${setupWith("")} | sed s,web.password,${path}, > apply.yaml; ${refresh}`);
       expect(await machine.run("cat /etc/keelson/apply.yaml")).toContain("web.password");
     }
     expect(await succeeds(machine, `${forced} --dry-run -- --client-cert-auth=true`)).toContain(
-      "could not read /etc/keelson/new",
+      "could not read /etc/keelson/own",
     );
   },
 );

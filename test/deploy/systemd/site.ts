@@ -132,10 +132,10 @@ export class SystemdMachine {
     return result;
   }
 
-  /** Resolves to standard output. Rejects if a command fails or warns. */
+  /** Resolves to standard output. Rejects if a command fails, or warns of anything but copies of its files. */
   async run(script: string): Promise<string> {
     const { code, out, error } = await this.attempt(script);
-    if (code === 0 && !/warning/i.test(error)) return out;
+    if (code === 0 && !/warning(?!: using copies of files)/i.test(error)) return out;
     throw new Error(
       `${this.host.hostname}: ${script}\nexit code ${code}\n${out}${error}\n${this.log().slice(-2_000)}`,
     );

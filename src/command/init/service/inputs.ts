@@ -100,6 +100,19 @@ export function changedFiles(
   });
 }
 
+/** A file in place needs no timer, and takes effect sooner. Keys and secrets are copied only once, so they are left out. */
+export function warnOfCopies({ copies, missing }: Inputs, warn: Warn): void {
+  const originals = copies
+    .filter(
+      ({ variable, files }) => !isNeverReplaced(variable) && files.some(({ path }) => missing.has(path)),
+    )
+    .flatMap(({ original }) => original ?? []);
+  if (originals.length > 0)
+    warn(
+      `using copies of files that the service cannot read: ${originals.join(", ")}. To avoid the copies, move the files to ${paths.configuration}, or keep them outside home and temporary directories; give the group keelson read access, and pass their flags again`,
+    );
+}
+
 function membersOf({ variable, path }: NamedFile, options: ServerOptions, setup: SetupInputs): string[] {
   // Only this member's files. The directory may also have the keys of the CAs.
   if (variable === "KEELSON_CERTS_DIR") {
@@ -200,7 +213,9 @@ export function planInputs(
     requireNoNewerCopy(input);
     if (copiedGroups.has(groupOf(input.variable)) && !isInstalled(input)) made.push(place(input));
     else {
-      for (const path of input.members) requireAccess(input.variable, "read", path);
+      // A file that this run writes may not exist yet.
+      for (const path of input.members)
+        if (!changed.some((file) => file.path === path)) requireAccess(input.variable, "read", path);
       files.push(...input.members);
     }
   }

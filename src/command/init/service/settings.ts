@@ -1,13 +1,13 @@
 /** Turns server flags, and the settings of a running member, into variables for the service. */
 import { readFileSync, statSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname, isAbsolute, resolve } from "node:path";
 import { BadUsage } from "../../../config/bad-usage";
 import { openConfigFile } from "../../../config/config-file";
 import { flagNames, logStreams } from "../../../config/flags";
 import { parseCommandLine, settingsOf } from "../../../config/parse";
 import type { ServerOptions } from "../../../config/server-options";
 import { isUrl } from "../../../destination/destination";
-import { parseSetupFile } from "../../../service/setup/setup-file";
+import { outlineSetupFile } from "../../../service/setup/setup-file";
 import type { Variables } from "./environment-file";
 
 export const variableOf = (flag: string): string => `KEELSON_${flag.toUpperCase().replaceAll("-", "_")}`;
@@ -139,25 +139,16 @@ export function setupInputsOf(
   environment: Variables,
   update: string | undefined,
 ): SetupInputs {
-  const passwordFiles: string[] = [];
-  const passwordVariables: Record<string, string> = {};
-  const recording = new Proxy(environment, {
-    get: (all, name: string) => (passwordVariables[name] = all[name]!),
-  });
   const { applyFile: name } = options;
-  const text = name === undefined ? Buffer.alloc(0) : readFileSync(update ?? name);
-  const beforeRead = (path: string): void => void passwordFiles.push(path);
-  const setup =
-    name === undefined
-      ? undefined
-      : parseSetupFile(text, { name, directory: dirname(name), environment: recording, beforeRead });
+  if (name === undefined)
+    return { relativeFiles: [], absoluteFiles: [], passwordVariables: {}, backupDestinations: undefined };
+  const { setup, passwordFiles, passwordVariables } = outlineSetupFile(readFileSync(update ?? name), name);
   return {
-    relativeFiles: passwordFiles.filter((path) => !text.includes(path)),
-    absoluteFiles: [
-      ...passwordFiles.filter((path) => text.includes(path)),
-      ...filesOfIssuers(setup?.issuers ?? []),
-    ],
-    passwordVariables,
-    backupDestinations: setup?.backup?.to,
+    relativeFiles: passwordFiles
+      .filter((path) => !isAbsolute(path))
+      .map((path) => resolve(dirname(name), path)),
+    absoluteFiles: [...passwordFiles.filter(isAbsolute), ...filesOfIssuers(setup.issuers ?? [])],
+    passwordVariables: without(environment, (variable) => !passwordVariables.includes(variable)),
+    backupDestinations: setup.backup?.to,
   };
 }

@@ -24,7 +24,7 @@ import {
   planMoves,
 } from "./directories";
 import { readVariablesFile, type Variables, withVariables } from "./environment-file";
-import { changedFiles, type Inputs, knownCopies, planInputs } from "./inputs";
+import { changedFiles, type Inputs, knownCopies, planInputs, warnOfCopies } from "./inputs";
 import type { Move } from "./move-directory";
 import { checkDependencies, checkLogsAndSockets, type Output } from "./outputs";
 import { readService, requireFreePorts, type RunningMember } from "./running-member";
@@ -164,6 +164,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
   // The member's shell may have had its user's personal AWS credentials, which must not be stored.
   if (!mayUseS3) variables = without(variables, (name) => name.startsWith("AWS_") && !(name in installed));
   const inputs = planInputs({ ...given, variables }, installed, copies, changed, options, setup);
+  warnOfCopies(inputs, warn);
   // An old master key may still be needed for copies of the data.
   for (const { variable, path } of [...filesIn(service?.variables ?? installed), ...copies])
     if (
