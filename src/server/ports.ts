@@ -95,15 +95,18 @@ export async function bindServerPorts(
   const withdrawn = crypto.randomUUID();
   // A bind-mounted file stays readable after the host moves or deletes it, so check the mount source too.
   const mountAtStart = path && !isDeletedMount(path) && mountSourceOf(path);
+  const allFiles = new StartFiles(options);
   const useToken = ({ adminToken: token, tokenMount }: Partial<Findings>): void => {
-    if (token?.startsWith("#") === false && tokenMount === mountAtStart) {
+    const isUsable = token?.startsWith("#") === false && tokenMount === mountAtStart;
+    allFiles.isTokenDisabled = !isUsable;
+    if (isUsable) {
       if (adminToken?.replace(token)) log.info("reloaded the admin token");
     } else if (adminToken?.replace(withdrawn))
       log.warn("disabled the admin token: its file is missing, moved, unreadable, invalid or commented out");
   };
   if (path) useToken({ adminToken: adminToken!.value, tokenMount: mountSourceOf(path) });
   const startFiles = [
-    new StartFiles(options),
+    allFiles,
     // Each secret has its own Worker, so that another file that hangs cannot keep a leaked secret valid.
     new StartFiles(options, "admin token file", (found) => found.isTemporary || useToken(found)),
     new StartFiles(options, "token signing key", (found) => {

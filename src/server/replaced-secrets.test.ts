@@ -80,7 +80,11 @@ test.each<[string, (path: string) => void]>([
   rmSync(path);
   create(path);
   await until("the token is rejected", async () => !(await works()));
+  const isReported = () =>
+    member.server.member.conditions.list().some(({ text }) => text.includes("The admin token is disabled"));
+  await until("the status says so", isReported, 10_000);
   rmSync(path, { force: true, recursive: true });
   writeFileSync(path, token);
   await until("the restored token is accepted", works);
+  await until("the status no longer says so", () => !isReported());
 });

@@ -19,8 +19,15 @@ const evidenceMsMax = 30_000;
 /** The copies are compared with their originals once a minute. */
 const copiesReportMsMax = 300_000;
 const fix = "Restore or correct the file before you restart this member.";
+const disabledToken = warning(
+  restartFilesName,
+  "The admin token is disabled, because its file is commented out, moved or unusable.",
+  "Write a token to the file of --admin-token-file, or remove that flag.",
+);
 
 export class StartFiles {
+  /** Set while the member rejects its admin token because of the state of its file. */
+  isTokenDisabled = false;
   readonly #thread = new OnDemandThread<ReadJob>(
     () => new Worker(new URL("./start-files-worker.ts", import.meta.url), { smol: true }),
     workerIdleMs,
@@ -56,9 +63,21 @@ export class StartFiles {
     if (this.only) return member.storage.restartFiles.include(() => this.#read());
     const probe = (this.#probe = new MasterKeyProbe(systemClock, () => this.#requireMasterKey(member)));
     member.calls.answer(masterKeyMethod, () => probe.ask());
-    member.storage.restartFiles.include(() => this.check(member));
+    const { restartFiles } = member.storage;
+    restartFiles.include(async () => this.#withTokenState(await this.check(member)));
     const report = process.env["OUTDATED_COPIES_FILE"];
-    if (report) member.storage.restartFiles.include(() => checkCopies(report));
+    if (report) restartFiles.include(async () => this.#withTokenState(await checkCopies(report)));
+    // The status shows only the first problem, and the others have more specific remedies.
+    restartFiles.include(async () => (this.isTokenDisabled ? disabledToken : undefined));
+  }
+
+  #withTokenState(problem: Condition | undefined): Condition | undefined {
+    if (problem === undefined || !this.isTokenDisabled) return problem;
+    const noted = <Texts extends { readonly text: string }>(one: Texts): Texts => ({
+      ...one,
+      text: `${one.text} The admin token is disabled.`,
+    });
+    return { ...noted(problem), ...(problem.forRoot && { forRoot: noted(problem.forRoot) }) };
   }
 
   /** Resolves with undefined if `member` could start again. */
