@@ -129,6 +129,14 @@ test("a pasted password and a template keep their meaning, with a warning", () =
   expect(warnings.join()).not.toContain("s3cret");
 });
 
+test("a list item that wrong indentation joins to the previous one causes a warning", () => {
+  const warnings: string[] = [];
+  const origin = { name: "f.yaml", directory, environment, warn: (text: string) => warnings.push(text) };
+  const { protectedPrefixes } = parseSetupFile(Buffer.from("protectedPrefixes:\n  - a/\n    - b/"), origin);
+  expect(protectedPrefixes).toEqual(["a/ - b/"]);
+  expect(warnings).toEqual([expect.stringContaining("f.yaml:2: the value continues on the next line")]);
+});
+
 test("no field that names a secret keeps or quotes the secret itself", () => {
   const ofIssuers = ["clientSecretFile", "clientSecretEnv", "bearerTokenFile"];
   // A new field with such a name must be added to this test.

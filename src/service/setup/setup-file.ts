@@ -98,10 +98,11 @@ function parseWith(
   origin: Pick<Origin, "name" | "warn">,
 ): Setup {
   const file = new YamlFile(bytes, origin.name);
-  const { document, lostValues } = file;
+  const { document, lostValues, joinedValues } = file;
   if (lostValues[0] !== undefined) throw new BadUsage(lostValues[0]);
   if (document === undefined)
     throw new BadUsage(`${origin.name} is empty; expected sections such as "users" and "roles"`);
+  for (const warning of joinedValues) origin.warn?.(warning);
   visit(document, {
     // The section `issuers` has its own warnings, which name the rules that are affected.
     Pair: (_position, { key }) => (String(key) === "issuers" ? visit.SKIP : undefined),
