@@ -403,15 +403,9 @@ async function forceNewCluster(
     unapplied: entriesBetween(log, state.appliedIndex + 1, recovered.lastIndex + 1),
     atMs,
   });
-  if (rewritten === "removed") throw removedMemberError(self, options);
-  if (rewritten.wasAlone) {
-    options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
-    if (done) return recovered;
-    // The directory may be an old copy, so lookups by time need the entry even now.
-    await log.append(rewritten);
-  } else if (done) {
-    // The flag is left over from an earlier start, and other members have joined since. Removing them without a
-    // quorum would split the cluster.
+  if (done && (rewritten === "removed" || !rewritten.wasAlone)) {
+    // The flag is left over from an earlier start. Either other members have joined since, and removing them without a
+    // quorum would split the cluster, or this member is joining again, and its log does not list it yet.
     options.report(
       "--force-new-cluster is ignored because it was already applied and members have been added since " +
         "then; remove the flag, or delete the marker file to force a new cluster again",
@@ -419,6 +413,13 @@ async function forceNewCluster(
       "warn",
     );
     return recovered;
+  }
+  if (rewritten === "removed") throw removedMemberError(self, options);
+  if (rewritten.wasAlone) {
+    options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
+    if (done) return recovered;
+    // The directory may be an old copy, so lookups by time need the entry even now.
+    await log.append(rewritten);
   } else {
     const { identity, lastIndex: index, start } = recovered;
     const { term } = index > start.index ? log.read(index, index + 1, 1)[0]! : start;
