@@ -78,6 +78,11 @@ test.each([
   ["get foo", `keelson: unknown command "get"; did you mean "keelson ctl get foo"?`],
   ["put a/b 1 --prev-kv", `"keelson ctl put a/b 1 --prev-kv"`],
   ["member list", `"keelson ctl member list"`],
+  [
+    "member remove db-2",
+    `did you mean "keelson managed remove db-2"? Without managed mode, use "keelson ctl member remove db-2"`,
+  ],
+  ["member add db-4", `did you mean "keelson managed add db-4"?`],
   ["membr list", `"keelson ctl member list"`],
   ["rm foo", `"keelson ctl del foo"`],
   ["stauts", `"keelson status"`],

@@ -28,6 +28,9 @@ const synonyms = {
   flags: "server",
 };
 
+/** Subcommands of `ctl member` that managed mode replaces with its own. */
+const managedChanges: ReadonlySet<string | undefined> = new Set(["add", "remove"]);
+
 /** The leading words that are safe to echo in an error: they need no quotes, and precede any password flag. */
 function repeatable(words: readonly string[]): readonly string[] {
   const end = words.findIndex((word) => !/^[\w./=-]{1,80}$/.test(word) || /^-.*password/.test(word));
@@ -44,9 +47,13 @@ export function refuseUnknown({ words: [typed = "", ...rest], isHelpTopic }: Unk
     ...Object.entries(synonyms),
   ]);
   const nearest = nearestName(typed, meanings.keys());
-  const hint =
-    nearest === undefined
-      ? 'run "keelson --help" for a list of commands'
-      : `did you mean "${[isHelpTopic ? "keelson help" : "keelson", meanings.get(nearest), ...repeatable(rest)].join(" ")}"?`;
+  const quoted = (command: string) =>
+    `"${[isHelpTopic ? "keelson help" : "keelson", command, ...repeatable(rest)].join(" ")}"`;
+  const meaning = nearest && meanings.get(nearest);
+  const hint = !meaning
+    ? 'run "keelson --help" for a list of commands'
+    : meaning === "ctl member" && managedChanges.has(rest[0])
+      ? `did you mean ${quoted("managed")}? Without managed mode, use ${quoted(meaning)}`
+      : `did you mean ${quoted(meaning)}?`;
   return refusal(`unknown ${isHelpTopic ? "help topic" : "command"} "${typed}"; ${hint}`);
 }

@@ -9,7 +9,7 @@ import { listOrNull } from "./go-json";
 import { parseInteger, quote } from "../framework/go-text";
 import { isSerializable } from "./keys";
 import { fieldLines } from "./printer";
-import type { Session } from "./session";
+import { type Session, warn } from "./session";
 
 /**
  * Finds a member by ID or else by name; a name such as "db1" is valid hexadecimal too. Under the name etcdctl, only IDs
@@ -108,7 +108,16 @@ async function change(
   session.show({ message, simple: () => [changeLine(ID, words, message.header)] });
 }
 
-export const remove = (session: Session) => change(session, "memberRemove", "removed from");
+export async function remove(session: Session): Promise<void> {
+  const [text] = session.exactly(1, "member ID is not provided");
+  // Asked first, because the endpoint may be the member that is removed.
+  const warning = session.isLink
+    ? undefined
+    : await (await import("./managed-removal")).rejoinWarning(session, text);
+  await change(session, "memberRemove", "removed from");
+  if (warning !== undefined) warn(warning);
+}
+
 export const update = (session: Session) => change(session, "memberUpdate", "updated in");
 export const promote = (session: Session) => change(session, "memberPromote", "promoted in");
 

@@ -86,7 +86,7 @@ function conflictOf({ add, remove }: NamedChange, facts: Membership): Waiting | 
   if (remove === undefined) return undefined;
   const names = intendedNames(facts);
   const { length } = names.filter((name) => name === remove);
-  if (length === 0)
+  if (length === 0 && !(add === undefined && hasLeftPlace(remove, facts)))
     return {
       reason: "configuration",
       message: `no member is named ${remove}; specify one of ${names.join(", ")}`,
@@ -102,6 +102,13 @@ function conflictOf({ add, remove }: NamedChange, facts: Membership): Waiting | 
   const pending = record.expected?.find(({ name, replaces }) => name === remove || replaces === remove)?.name;
   if (pending === undefined) return undefined;
   return { reason: "busy", message: `${pending} is still being added; wait for it, or remove it first` };
+}
+
+/** Whether a member was removed by etcd's API or a forced recovery, which keep its place free for its return. */
+function hasLeftPlace(name: string, facts: Membership): boolean {
+  const { addresses = [], departed, size } = facts.record;
+  const wasMember = addresses.some((one) => one.name === name) && !departed.includes(name);
+  return wasMember && intendedNames(facts).length < size;
 }
 
 function quorumLoss({ add, remove }: NamedChange, facts: ChangeFacts): Waiting | undefined {

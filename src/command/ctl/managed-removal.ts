@@ -1,0 +1,27 @@
+/** The warning of `member remove` in a managed cluster, which repairs a removed member instead of keeping it out. */
+import { membersCalled } from "../../base/domain/member-names";
+import { shellQuoted } from "../../base/text/shell-words";
+import type { MemberListJson } from "../../rest/operations/cluster";
+import type { ManagedJson } from "../../rest/operations/managed";
+import { safe } from "../inspect/screen";
+import { getJson, restOnlyClientOf } from "./rest";
+import type { Session } from "./session";
+
+/** `text` is the member's name or ID. Undefined unless the cluster is known to be managed. */
+export async function rejoinWarning(session: Session, text: string): Promise<string | undefined> {
+  // etcd has no REST API, and a member may serve it on other URLs. The removal itself reports any other failure.
+  const members = await managedMembers(session).catch(() => undefined);
+  if (members === undefined) return undefined;
+  const name = membersCalled(members, text)[0]?.name;
+  return safe(
+    `the cluster is in managed mode, so ${name || "the member"} rejoins whenever it is running. To keep it out, ` +
+      `run: keelson managed remove ${name ? shellQuoted(name) : "NAME"}`,
+  );
+}
+
+async function managedMembers(session: Session) {
+  const rest = await restOnlyClientOf(session);
+  if (!(await getJson<ManagedJson>(rest, "/managed", "member remove")).managed) return undefined;
+  const { members } = await getJson<MemberListJson>(rest, "/members?serializable=true", "member remove");
+  return members.map(({ id, name }) => ({ ID: BigInt(`0x${id}`), name }));
+}
