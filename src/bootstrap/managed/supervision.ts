@@ -4,7 +4,7 @@ import { bytesOf, written } from "../../base/text/format";
 import { hexId, noMember } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import { formerAddresses, idOf } from "../../member/managed/facts";
-import type { Trouble, Waiting } from "../../member/managed/protocol";
+import type { ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
 import { ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
@@ -64,6 +64,15 @@ function lacksSpace(name: string, directory: string, requiredBytes: number | und
   return { reason: "disk", member: name, message };
 }
 
+/** An entry that does not respond keeps its name from `before`, so that a restart does not make a member seem unlisted. */
+function listedPeersOf({ discovered, answers }: Survey, clusterId: string, before: ListedPeer[] = []) {
+  return discovered.map((url): ListedPeer => {
+    const hello = answers.get(url);
+    if (hello?.cluster?.id === clusterId) return { url, name: hello.name };
+    return before.find((one) => one.url === url) ?? { url };
+  });
+}
+
 interface Supervisor {
   readonly incarnation: string;
   readonly contacts: Contacts;
@@ -99,6 +108,7 @@ export async function supervise(
   };
 
   let outsider: Claim | undefined;
+  let listedPeers: ListedPeer[] | undefined;
   let stored: Promise<unknown> = Promise.resolve();
 
   /** Fails on a member that was really removed, because no leader answers it. */
@@ -124,7 +134,12 @@ export async function supervise(
       ended.resolve(removed);
   }
 
-  const askPeers = (): Promise<Survey> => contacts.survey(intervalMs, hexId(member.id));
+  async function askPeers(): Promise<Survey> {
+    const found = await contacts.survey(intervalMs, hexId(member.id));
+    if (options.settleMs === 0 && found.problem === undefined)
+      listedPeers = listedPeersOf(found, hexId(member.clusterId), listedPeers);
+    return found;
+  }
 
   /** Stores the member list, which the next start needs before it opens the database. */
   async function rememberMembers(): Promise<void> {
@@ -280,6 +295,7 @@ export async function supervise(
       );
       if (setAside.length > 0) setAside = volume.setAside();
       showNotices();
+      managed.recoveryFlags = { restores: io.restore !== undefined, ...(listedPeers && { listedPeers }) };
       if (mayDelete && setAside.length > 0) await deleteSetAside();
     } catch (error) {
       // Each attempt is recorded as a step, so the next one waits for the next start.

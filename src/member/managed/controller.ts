@@ -2,12 +2,10 @@
  * Runs managed mode on the leader, for one term. Requests and automatic steps take turns in one queue, so no step
  * starts after a pause or a new size has been acknowledged.
  */
-import { isMajority } from "../../base/domain/majority";
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
 import { hardeningLevel, namedMembersLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
-import { shellQuoted } from "../../base/text/shell-words";
 import { etcdClusterVersion } from "../../base/version";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { restoredText } from "../../state/lineage";
@@ -19,7 +17,7 @@ import type { LeaderTransfer } from "../membership/leader-transfer";
 import type { Membership } from "../membership/membership";
 import { type QuorumCheck, quorumCheckOf, type QuorumGuard } from "../membership/quorum-guard";
 import { type AdmissionFacts, decideAdmission, paused, printable, repairObstacle } from "./admission";
-import { compareNames, memberOf, namesakesOf, type NewStep, placesOf, type Update, votersOf } from "./facts";
+import { memberOf, namesakesOf, type NewStep, placesOf, type Update, votersOf } from "./facts";
 import { decideChange } from "./named-change";
 import { nextAction, noQuorumWithout, unreachableVoters } from "./next-action";
 import { type ProbeParts, Probes } from "./probes";
@@ -35,6 +33,7 @@ import type {
 } from "./protocol";
 import { spaceObstacle } from "./repair-space";
 import { resized } from "./resize";
+import { staleFlags } from "./stale-flags";
 
 export interface ControllerParts extends ProbeParts {
   readonly member: {
@@ -115,29 +114,11 @@ export class Controller {
     ];
   }
 
-  /**
-   * Warns about flags with which less than a quorum could form a second cluster, if they lose their data while no member
-   * can reach them. Any other stale list needs the loss of a quorum's data first.
-   */
   #staleFlags(): Waiting[] {
-    const { size: places = 0, expected = [] } = this.record.read() ?? {};
-    // A pending replacement holds a place only until it votes.
-    const size = places - expected.filter(({ replaces }) => replaces !== undefined).length;
+    const record = this.record.read();
+    if (record === undefined) return [];
     const members = this.parts.state.cluster.members();
-    const stale = members.filter(({ ID }) => {
-      const { size: flag, hasPartialList } = this.#probes.answerOf(ID) ?? {};
-      return (
-        flag !== undefined && hasPartialList !== true && !isMajority(flag, Math.min(size, members.length))
-      );
-    });
-    if (stale.length === 0) return [];
-    const names = stale.map(({ ID, name }) => name || hexId(ID)).sort(compareNames);
-    const urls = members.map(({ peerURLs }) => peerURLs[0]).sort();
-    const peers = this.options.usesDns === true ? "" : `--peers ${shellQuoted(urls.join())} `;
-    const message =
-      `--cluster-size is below the intended size of ${size} on ${names.join(", ")}; after losing its data while ` +
-      `isolated, such a member could form a second cluster. Restart it with \`${peers}--cluster-size ${size}\``;
-    return [{ reason: "size-mismatch", message }];
+    return staleFlags({ ...this.options, record, members, probeOf: (id) => this.#probes.answerOf(id) });
   }
 
   /** Takes the steps that are due. A step that fails is decided again at the next call. */

@@ -76,6 +76,10 @@ export class ManagedCluster {
   idlePeers: readonly IdlePeer[] = [];
   /** Set by the process: what only an operator can fix on this member. The leader reports it too. */
   notices: readonly Waiting[] = [];
+  /** Set by the process while the others cannot connect to this member: its registered URL. */
+  unreachableAt: string | undefined;
+  /** Set by the process: the flags on which a recovery from total loss depends. The leader checks them. */
+  recoveryFlags: Pick<Probe, "listedPeers" | "restores"> = {};
   /** Set when a peer other than the leader says that this member was removed. The process verifies and clears it. */
   isReportedRemoved = false;
   readonly #trouble = Promise.withResolvers<Trouble>();
@@ -343,7 +347,7 @@ export class ManagedCluster {
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
     const flags = managed && { size: managed.size, hasPartialList: managed.hasPartialList === true };
-    return { ...flags, isHealthy, appliedIndex: state.appliedIndex, notices };
+    return { ...flags, ...this.recoveryFlags, isHealthy, appliedIndex: state.appliedIndex, notices };
   }
 
   /** Resolves with undefined if the leader agrees. */

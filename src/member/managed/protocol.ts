@@ -166,12 +166,20 @@ export const AcknowledgedShape = Type.Object({
 });
 export type Acknowledged = Static<typeof AcknowledgedShape>;
 
+/** An entry of a fixed `--peers` list, with the member of this cluster that last responded there. */
+const ListedPeerShape = Type.Object({ url: Type.String(), name: Type.Optional(Type.String()) });
+export type ListedPeer = Static<typeof ListedPeerShape>;
+
 /** What a member answers to the leader's probe. */
 export const ProbeShape = Type.Object({
   /** Its `--cluster-size`. Absent if it does not run in managed mode. */
   size: Type.Optional(Type.Integer({ minimum: 1 })),
   /** True if its `--peers` is too short to form a cluster. */
   hasPartialList: Type.Optional(Type.Boolean()),
+  /** Its `--peers`, if that is a fixed list. This and the next field are absent up to release 0.6.0. */
+  listedPeers: Type.Optional(Type.Array(ListedPeerShape)),
+  /** True if `--restore-from` is set. */
+  restores: Type.Optional(Type.Boolean()),
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),
   appliedIndex: Type.Integer(),

@@ -1,5 +1,6 @@
-/** After a change of members, the flags of each machine's first day must not cause a warning. */
+/** After a change of members, the flags of each machine's first day cause a warning only if `--restore-from` depends on them. */
 import type { ManagedJson } from "../../../../src/rest/operations/managed";
+import type { ClusterMember } from "../../../tools/cluster";
 import type { World } from "../world";
 
 /** The members compare their settings every second while some differ. */
@@ -11,6 +12,19 @@ const clearedMs = 8_000;
 function differingFlags({ members: { serving, uncompressed } }: World): string[] {
   const isMixed = new Set(serving.map((member) => uncompressed.has(member))).size > 1;
   return ["--cipher-suites", ...(isMixed ? ["--compression"] : [])];
+}
+
+const isAboutRecovery = (text: string): boolean => text.includes("recovery with --restore-from would");
+
+/** Whether members still run with the `--restore-from` of a recovery, which their `--peers` could not repeat. */
+function isRecoveryBlocked({ members: { serving } }: World): boolean {
+  const valueOf = ({ server }: ClusterMember, flag: string) =>
+    server?.command.findLast((word) => word.startsWith(`${flag}=`))?.slice(flag.length + 1);
+  const current = serving.map(({ peerUrl }) => peerUrl).sort();
+  const isCurrent = (member: ClusterMember) =>
+    Bun.deepEquals(valueOf(member, "--peers")?.split(",").sort(), current) &&
+    valueOf(member, "--cluster-size") === String(current.length);
+  return serving.some((member) => valueOf(member, "--restore-from")) && !serving.every(isCurrent);
 }
 
 /** Throws until every member has compared its settings with those of all others. */
@@ -38,7 +52,15 @@ async function warningsOf(world: World): Promise<string[]> {
 
 export async function checkNoSettingsWarning(world: World, change: string): Promise<void> {
   const { journal } = world;
-  const read = () => journal.until("the members have compared their settings", () => warningsOf(world));
+  const isBlocked = isRecoveryBlocked(world);
+  const read = async () => {
+    const found = await journal.until("the members have compared their settings", () => warningsOf(world));
+    return found.filter((text) => !(isBlocked && isAboutRecovery(text)));
+  };
+  if (isBlocked)
+    await journal.until("the status warns that a recovery would wait", async () =>
+      (await warningsOf(world)).find(isAboutRecovery),
+    );
   await journal.linger(comparedMs);
   await journal.linger(clearedMs, async () => (await read()).length === 0);
   journal.check(
