@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import { refuse, type RefusalName } from "../base/errors";
 import type { Member } from "../member/member";
 import { MemberSchema } from "../proto/gen/etcd/rpc_pb";
-import { keepAddress } from "./address";
+import { keepAddress, type ManagedAddressIo } from "./address";
 
 interface Place {
   readonly known: readonly string[];
@@ -14,6 +14,11 @@ interface Place {
   readonly tlsProblem?: string;
   readonly dialed?: boolean;
   readonly isManaged?: boolean;
+  /** In managed mode: where the others reach the member. By default, wherever it reaches itself. */
+  readonly reached?: readonly string[];
+  /** The first round in which another member responds. */
+  readonly witnessedFrom?: number;
+  readonly alternatives?: readonly (readonly string[])[];
   readonly others?: readonly string[];
   /** The URLs of the others from the third round on. */
   readonly othersLater?: readonly string[];
@@ -36,7 +41,9 @@ async function settled(place: Place) {
     create(MemberSchema, { ID, peerURLs: [...peerURLs] });
   const fake = {
     id: 10n,
-    stopping: false,
+    get stopping() {
+      return rounds > 10;
+    },
     view: { isRemoved: false },
     state: {
       cluster: {
@@ -55,8 +62,14 @@ async function settled(place: Place) {
       return [];
     },
   } as unknown as Member;
+  const managed: ManagedAddressIo = {
+    isReachedAt: async (url) =>
+      rounds < (place.witnessedFrom ?? 0) ? undefined : (place.reached ?? here).includes(url),
+    alternatives: async () => place.alternatives ?? [],
+    unreachableAt: (url) => void (url !== undefined && said.push(`status ${url}`)),
+  };
   await keepAddress(fake, given, {
-    isManaged: place.isManaged === true,
+    managed: place.isManaged ? managed : undefined,
     isDialed: () => dialed,
     ownUrls: () => ["http://10.0.0.1:1"],
     leadsHere: async (url) =>
@@ -141,4 +154,30 @@ test.each([false, true])("members can exchange their addresses (dialed: %p)", as
   const here = ["http://now:01", ...now];
   const place = { known: old, given: now, here, others: now, othersLater: old, dialed };
   expect((await settled(place)).published).toEqual(here);
+});
+
+describe("in managed mode", () => {
+  const byAddress = ["http://10.0.0.9:1"];
+  const moved = { isManaged: true, known: old, given: now, here: [...now, ...byAddress] };
+
+  test("a URL that only the member itself reaches is not registered, and the status says so", async () => {
+    const { published, said } = await settled({ ...moved, reached: [] });
+    expect(published).toEqual([]);
+    expect(said).toContain("status http://old:1");
+  });
+
+  test.each([
+    ["the old one", old],
+    ["one that only the member reaches", now],
+  ])("the first URL that the others reach replaces %s", async (_, known) => {
+    const place = { ...moved, known, reached: byAddress, alternatives: [byAddress] };
+    expect((await settled(place)).published).toEqual(byAddress);
+  });
+
+  test("nothing is changed until another member responds", async () => {
+    const place = { ...moved, alternatives: [byAddress] };
+    expect((await settled({ ...place, witnessedFrom: 99 })).published).toEqual([]);
+    expect((await settled({ ...place, witnessedFrom: 3 })).published).toEqual(now);
+    expect(await settled({ ...place, known: now, witnessedFrom: 3 })).toEqual({ published: [], said: [] });
+  });
 });

@@ -1,15 +1,25 @@
 /**
  * Updates this member's peer URLs in the cluster's member list when its address has changed. The new URLs come from
  * flags, which may themselves be wrong. So the list is updated only if the new URLs reach this member and the listed
- * ones do not.
+ * ones do not. In managed mode they may also be guessed from the host name, so the other members must confirm them.
  */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import { hexId } from "../base/ids";
 import { isLoopbackUrl } from "../base/net/loopback";
 import type { Member } from "../member/member";
 
+/** What managed mode adds to the check. */
+export interface ManagedAddressIo {
+  /** Whether the other members reach this process at a URL. Undefined if none of them can tell. */
+  isReachedAt(url: string): Promise<boolean | undefined>;
+  /** The peer URLs to try if the given ones do not work, best first. */
+  alternatives(): Promise<readonly (readonly string[])[]>;
+  /** Called with the registered URL while neither it nor any other works, and with undefined afterwards. */
+  unreachableAt(url: string | undefined): void;
+}
+
 interface AddressIo {
-  readonly isManaged?: boolean;
+  readonly managed?: ManagedAddressIo | undefined;
   /** Whether another member has connected to this one, using the peer URLs in the member list. */
   isDialed(): boolean;
   /** Whether a URL reaches this process, or the certificate problem that prevents finding out. */
@@ -50,6 +60,7 @@ export async function keepAddress(
   while (!member.stopping && !member.view.isRemoved && !(await isSettled(member, given, { ...io, report }))) {
     await member.pause(retryMs);
   }
+  io.managed?.unreachableAt(undefined);
 }
 
 async function isSettled(
@@ -66,7 +77,12 @@ async function isSettled(
   const update = (urls: readonly string[]): string =>
     `keelson ctl member update ${hexId(member.id)} --peer-urls=${urls.join()}`;
 
-  const check = (urls: readonly string[]) => Promise.all(urls.map((url) => io.leadsHere(url)));
+  const witnesses = others.length > 0 ? io.managed : undefined;
+  const reaches = async (url: string) => {
+    const fromHere = await io.leadsHere(url);
+    return fromHere === true && witnesses !== undefined ? witnesses.isReachedAt(url) : fromHere;
+  };
+  const check = (urls: readonly string[]) => Promise.all(urls.map(reaches));
   const isTaken = differs && others.some(({ peerURLs }) => peerURLs.some((url) => given.includes(url)));
   const isInterim = differs && known.join() === interimUrls(given).join();
   if (isInterim && isTaken) return false;
@@ -81,14 +97,20 @@ async function isSettled(
     }
     return true;
   }
+  // The registered URL may work, but no other member can tell yet.
+  if (answers.includes(undefined)) return false;
   if (!differs && others.length === 0) return true;
   const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
-  const fits =
-    differs &&
-    (everywhereLocal || !given.some(isLoopbackUrl)) &&
-    (await check(isTaken ? interimUrls(given) : given)).every((answer) => answer === true);
+  const works = async (urls: readonly string[]) =>
+    (everywhereLocal || !urls.some(isLoopbackUrl)) && (await check(urls)).every((answer) => answer === true);
+  const isRegistered = (url: string) => members.some(({ peerURLs }) => peerURLs.includes(url));
+  const alternatives = isTaken ? [] : ((await witnesses?.alternatives()) ?? []);
+  const chosen = await firstThat(works, [
+    ...(differs ? [isTaken ? interimUrls(given) : given] : []),
+    ...alternatives.filter((urls) => !urls.some(isRegistered)),
+  ]);
   const rejection = answers.find((answer) => typeof answer === "object");
-  if (!fits && rejection !== undefined) {
+  if (chosen === undefined && rejection !== undefined) {
     io.report("warn", "a peer certificate is rejected at this member's peer URL", {
       known,
       error: rejection.tlsProblem,
@@ -97,21 +119,33 @@ async function isSettled(
     return true;
   }
   const message = "this member is not reachable at its registered peer URLs";
+  if (chosen === undefined) {
+    io.report("warn", message, { known, toChange: update(io.ownUrls()) });
+    witnesses?.unreachableAt(known[0]);
+    // The others may be down, or their DNS may not have the new address yet.
+    return witnesses === undefined;
+  }
+  const wanted = isTaken ? given : chosen;
   // No peer connects to the only member, so it cannot know whether the recorded URLs still work from other machines.
   // A managed member must be able to reach itself at its peer URL.
-  if (!fits || (others.length === 0 && io.isManaged !== true)) {
-    io.report("warn", message, { known, toChange: update(fits ? given : io.ownUrls()) });
+  if (others.length === 0 && io.managed === undefined) {
+    io.report("warn", message, { known, toChange: update(wanted) });
     return true;
   }
   try {
-    await member.updateMember(member.id, isTaken ? interimUrls(given) : given);
-    io.report("info", "updated this member's peer URLs in the cluster", { known, given });
+    await member.updateMember(member.id, chosen);
+    io.report("info", "updated this member's peer URLs in the cluster", { known, given: wanted });
     return !isTaken;
   } catch (error) {
     if (member.stopping || member.view.isRemoved) return true;
     const reason = messageOf(error);
     const fix = "This requires a quorum. If all members have moved, list their new addresses in --peers.";
-    io.report("warn", message, { known, reason, toChange: update(given), fix });
+    io.report("warn", message, { known, reason, toChange: update(wanted), fix });
     return !(error instanceof StoreError && error.code === GrpcCode.unavailable);
   }
+}
+
+async function firstThat<Item>(test: (item: Item) => Promise<boolean>, items: readonly Item[]) {
+  for (const item of items) if (await test(item)) return item;
+  return undefined;
 }

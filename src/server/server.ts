@@ -13,7 +13,7 @@ import { showEncryption, showFeatures, showManaged, showQuotas, showScheduling }
 import { consoleMeasures } from "../metrics/measures";
 import { createMetrics, type Metrics } from "../metrics/metrics";
 import { sampleMember } from "../metrics/sample-member";
-import { keepAddress } from "../bootstrap/address";
+import { keepAddress, type ManagedAddressIo } from "../bootstrap/address";
 import { BootstrapError, chooseBootstrap, warnOfOtherCluster } from "../bootstrap/choose-bootstrap";
 import { prepareForce, recordFork, recordStart, refuseCopy } from "../bootstrap/force-check";
 import { LostHistoryGuard } from "../bootstrap/lost-history";
@@ -205,6 +205,7 @@ interface StartedMember {
   readonly member: Member;
   readonly peers: PeerTransport;
   readonly metrics: Metrics;
+  readonly addressIo?: ManagedAddressIo;
   readonly beforeServing?: () => Promise<unknown>;
   /** Called when the member has published itself to its cluster. */
   readonly onReady?: () => void;
@@ -215,7 +216,7 @@ export async function serveMember(
   options: ServerOptions,
   { log, disk, lock, tls, ports }: ServerHost,
   ends: ServerEnds,
-  { member, peers, metrics, beforeServing, onReady }: StartedMember,
+  { member, peers, metrics, addressIo, beforeServing, onReady }: StartedMember,
 ): Promise<Server> {
   member.calls.isStarting = true;
   for (const files of ports.startFiles) files.follow(member);
@@ -260,7 +261,7 @@ export async function serveMember(
       becomesReady,
     });
     keepAddress(member, peerUrlsSaid(options), {
-      isManaged: options.managed !== undefined,
+      managed: addressIo,
       ownUrls: () => dialableUrls(options.listenPeerEndpoints),
       isDialed: () => peers.isDialed,
       leadsHere: (url) => peers.leadsHere(url),

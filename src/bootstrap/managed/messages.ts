@@ -6,6 +6,7 @@ import {
   clusterSizeMax,
   JoinRequestShape,
   NameShape,
+  PeerUrlShape,
   PeerUrlsShape,
 } from "../../member/managed/protocol";
 import { foundCluster, type Founding } from "../../member/membership/bootstrap";
@@ -41,7 +42,11 @@ export const RequestShape = Type.Union([
     name: NameShape,
     /** The sender's. Up to release 0.5.0, it may be absent. */
     peerUrls: Type.Optional(PeerUrlsShape),
+    /** True if no member has this address any more. Absent up to release 0.6.0. */
+    isFormer: Type.Optional(Type.Boolean()),
   }),
+  /** The sender asks who responds at a URL that it may register. Releases up to 0.6.0 reject this. */
+  Type.Object({ kind: Type.Literal("call-back"), url: PeerUrlShape }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
 ]);
 export type ManagedRequest = Static<typeof RequestShape>;

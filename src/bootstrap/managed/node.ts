@@ -29,6 +29,8 @@ import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
+import { strangerObstacle, tiesOfData, tiesOfEmpty } from "./belonging";
+import { callBack, isReachedAt } from "./call-back";
 import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming, restoreFailure } from "./forming";
@@ -144,9 +146,10 @@ export class ManagedNode {
       case "hello":
         return encodeJson(this.#hello(member, request.memberId));
       case "cluster-exists":
-        // The name is not compared, because a wiped machine may have another one.
-        this.#contacts.heard(request.peerUrls?.[0]);
+        this.#contacts.heard(request);
         return encodeJson({});
+      case "call-back":
+        return encodeJson(await callBack(this.#io, request.url));
       case "join": {
         const stopped: JoinAnswer = {
           kind: "wait",
@@ -226,6 +229,12 @@ export class ManagedNode {
     await this.#retire(trouble);
     if (trouble.cause === "damaged") this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
     return trouble;
+  }
+
+  /** Whether the other members of `member` reach this process at `url`. Undefined if none of them can tell. */
+  isReachedAt(url: string, member: Member): Promise<boolean | undefined> {
+    const self = { incarnation: this.#incarnation, clusterId: hexId(member.clusterId) };
+    return isReachedAt(url, self, this.#contacts, this.#io);
   }
 
   /** Ends {@link prepare} after its current step. */

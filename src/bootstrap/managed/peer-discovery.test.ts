@@ -7,7 +7,7 @@ const own = "10.0.0.2";
 /** An error code stands for a failing lookup. */
 type Zone = Record<string, readonly string[] | string>;
 
-function discoveryOf(peers: string, zone: Zone): PeerDiscovery {
+function discoveryOf(peers: string, zone: Zone, storedPeerUrl?: string): PeerDiscovery {
   const line = ["--peers", peers, "--cluster-size=3", "--listen-client-urls=http://0.0.0.0:2379"];
   const options = buildOptions(readArguments(line), [], {}, "db-1");
   const addresses = async (name: string) => {
@@ -15,12 +15,16 @@ function discoveryOf(peers: string, zone: Zone): PeerDiscovery {
     if (typeof found === "string") throw Object.assign(new Error(found), { code: found });
     return found;
   };
-  return new PeerDiscovery(options, options.managed!, {
-    addresses,
-    service: async (name) => (await addresses(name)).map((target) => ({ name: target, port: 2380 })),
-    sourceAddressFor: async () => own,
-    localAddresses: () => ["127.0.0.1", own],
-  });
+  return new PeerDiscovery(
+    options,
+    { ...options.managed!, storedPeerUrl },
+    {
+      addresses,
+      service: async (name) => (await addresses(name)).map((target) => ({ name: target, port: 2380 })),
+      sourceAddressFor: async () => own,
+      localAddresses: () => ["127.0.0.1", own],
+    },
+  );
 }
 
 test.each<[string, string, Zone, string]>([
@@ -69,3 +73,19 @@ test("each round uses the current DNS answer, and one failed lookup fails the ro
   zone["x"] = "DNS_ETIMEOUT";
   await expect(discovery.discover()).rejects.toThrow("dns:x: DNS lookup failed");
 });
+
+test.each<[string, string, string, string[]]>([
+  ["10.0.0.1,10.0.0.9,10.0.0.3", "10.0.0.9", own, [own, "db-1"]],
+  ["a,b,c", "b", "db-1", [own, "db-1"]],
+  [`10.0.0.1,${own},10.0.0.3`, "10.0.0.9", own, []],
+  ["dns:x", "b", "db-1", []],
+])(
+  "with --peers %s, a member that has left %s advertises %s, and may try %j",
+  async (peers, old, host, more) => {
+    const urlsAt = (one: string) => [`http://${one}:2380`];
+    const discovery = discoveryOf(peers, { a: ["10.0.0.1"], b: ["10.0.0.9"], x: [own] }, urlsAt(old)[0]);
+    await discovery.discover();
+    expect(discovery.advertised.initialAdvertisePeerUrls).toEqual(urlsAt(host));
+    expect(await discovery.alternatives()).toEqual(more.map(urlsAt));
+  },
+);

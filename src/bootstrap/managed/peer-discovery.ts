@@ -49,6 +49,8 @@ export class PeerDiscovery {
   /** "fallback": no name in `--peers` belongs to this member, but a later round may find one. */
   #own: "unknown" | "fallback" | "found";
   #byAddress: ReadonlySet<string> = new Set();
+  /** The peer URLs with this machine's host name, which it advertises for lack of better ones. */
+  readonly #byHostName: readonly string[];
 
   constructor(
     private readonly options: AddressOptions,
@@ -57,6 +59,7 @@ export class PeerDiscovery {
   ) {
     const { initialAdvertisePeerUrls, advertiseClientUrls } = options;
     this.#advertised = { initialAdvertisePeerUrls, advertiseClientUrls };
+    this.#byHostName = initialAdvertisePeerUrls;
     this.#own = managed.findsPeerUrls ? "unknown" : "found";
   }
 
@@ -79,6 +82,30 @@ export class PeerDiscovery {
   useStored(peerUrls: readonly string[]): void {
     const host = URL.parse(peerUrls[0] ?? "")?.hostname.replace(/^\[|\]$/g, "");
     if (this.#own === "unknown" && host) this.#advertise(peerUrls, host, "fallback");
+  }
+
+  /**
+   * Other peer URLs that may lead to this member, if a fixed list does not say which is right. With DNS there are none:
+   * a record that is late must not replace a stable name with an address.
+   */
+  async alternatives(): Promise<(readonly string[])[]> {
+    const { findsPeerUrls, peers } = this.managed;
+    if (!findsPeerUrls || this.#own !== "fallback" || !peers.every(({ kind }) => kind === "host")) return [];
+    const address = await this.#addressSeenByPeers();
+    const byAddress = address === undefined ? [] : [advertisedAt(address, this.options.listenPeerEndpoints)];
+    return [...byAddress, this.#byHostName];
+  }
+
+  /** The address from which this machine reaches the first entry of `--peers` to which it has a route. */
+  async #addressSeenByPeers(): Promise<string | undefined> {
+    if (!this.options.listenPeerEndpoints.some(isUnspecified)) return undefined;
+    for (const { host } of this.managed.peers) {
+      const source = await this.#addresses(host)
+        .then(([address]) => this.io.sourceAddressFor(address!))
+        .catch(() => undefined);
+      if (source !== undefined && !isLoopbackHost(source)) return source;
+    }
+    return undefined;
   }
 
   /** Rejects if a lookup fails, because a partial list could hide the member that has the data. */
@@ -151,7 +178,13 @@ export class PeerDiscovery {
       const host = await this.#hostLike(found[0]!.host);
       if (host === undefined) this.#own = "fallback";
       else this.#advertise(advertisedAt(host, listenPeerEndpoints), host, "found");
-    } else if (this.managed.peers.every(({ kind }) => kind === "host")) this.#own = "fallback";
+    } else if (this.managed.peers.every(({ kind }) => kind === "host")) {
+      // The others knew this member by an IP address, so they may be unable to resolve its host name.
+      const hadAddress = isIP(storedHost) !== 0 && !isLoopbackHost(storedHost);
+      const address = hadAddress ? await this.#addressSeenByPeers() : undefined;
+      if (address === undefined) this.#own = "fallback";
+      else this.#advertise(advertisedAt(address, listenPeerEndpoints), address, "fallback");
+    }
   }
 
   /** The members reach a new one as they reach each other: by IP address, or by a name in their domain. */

@@ -56,6 +56,14 @@ const kept = (name: string, folders: readonly string[]): Waiting => ({
     "recover what you need with `keelson snapshot restore`, and then delete it",
 });
 
+const notReachable = (name: string, url: string): Waiting => ({
+  reason: "unreachable",
+  member: name,
+  message:
+    `${name} is not reachable at its registered peer URL ${url}, and the other members have confirmed no other ` +
+    "address; check DNS and firewalls, or restart it with --initial-advertise-peer-urls",
+});
+
 function lacksSpace(name: string, directory: string, requiredBytes: number | undefined): Waiting {
   const amount = requiredBytes === undefined ? "more" : `${written(bytesOf(requiredBytes))} of`;
   const message =
@@ -268,7 +276,9 @@ export async function supervise(
     const { requiredBytes } = member.storage.transfers.receiver;
     const isVoter = member.raft.briefStatus().configuration.voters.includes(member.id);
     const isFull = !isVoter && (requiredBytes !== undefined || member.isStuck);
+    const { unreachableAt } = member.managed;
     member.managed.notices = [
+      ...(unreachableAt === undefined ? [] : [notReachable(name, unreachableAt)]),
       ...(isFull ? [lacksSpace(name, dataDirectory, requiredBytes)] : []),
       ...(outsider === undefined ? [] : [split(outsider)]),
       ...(folders.length === 0 ? [] : [kept(name, folders)]),

@@ -49,7 +49,8 @@ export const waitReasons = [
 export type WaitReason = (typeof waitReasons)[number];
 
 /** More specific causes of a wait, each with its own advice or retry interval. */
-export type WaitCause = "members-down" | "members-idle" | "force-spent" | "has-backups" | "restore-failed";
+export type WaitCause =
+  "members-down" | "members-idle" | "force-spent" | "has-backups" | "restore-failed" | "unlisted-cluster";
 
 /** A voter whose process responds, but has not started its member, for example because it has no data. */
 const IdlePeerShape = Type.Object({ name: Type.String(), isEmpty: Type.Boolean() });
@@ -69,10 +70,8 @@ export type Waiting = Readonly<Static<typeof WaitingShape>>;
 
 /** Names end up in log lines and in the replicated record. */
 export const NameShape = Type.String({ minLength: 1, maxLength: 253, pattern: "^[^\\x00-\\x1f\\x7f]+$" });
-export const PeerUrlsShape = Type.Array(
-  Type.String({ maxLength: 300, pattern: "^(?:http|unix)s?://[\\x21-\\x7e]+$" }),
-  { minItems: 1, maxItems: 4 },
-);
+export const PeerUrlShape = Type.String({ maxLength: 300, pattern: "^(?:http|unix)s?://[\\x21-\\x7e]+$" });
+export const PeerUrlsShape = Type.Array(PeerUrlShape, { minItems: 1, maxItems: 4 });
 export const reasonCharactersMax = 300;
 
 /** Why a member's data cannot be used. */

@@ -213,6 +213,11 @@ class ManagedServer {
       member,
       peers,
       metrics,
+      addressIo: {
+        isReachedAt: (url) => node.isReachedAt(url, member),
+        alternatives: () => this.#discovery.alternatives(),
+        unreachableAt: (url) => void (member.managed.unreachableAt = url),
+      },
     });
     return this.#follow(
       member,

@@ -1,0 +1,43 @@
+/**
+ * Finds out whether the other members reach this one at a URL. A member cannot tell by itself, because its host name may
+ * resolve only on its own machine.
+ */
+import { Type } from "@sinclair/typebox";
+import { HexId } from "../../member/requests/peer-json";
+import type { NodeIo } from "./io";
+import { HelloShape } from "./messages";
+import { ask, type Contacts } from "./survey";
+
+const helloTimeoutMs = 2_000;
+
+/** The process that responded at the URL, if any did. */
+const CallBackShape = Type.Object({ incarnation: Type.Optional(HexId) });
+
+/** Answers a `call-back` request. */
+export function callBack(io: NodeIo, url: string): Promise<{ incarnation?: string }> {
+  return ask(io, url, { kind: "hello" }, HelloShape, helloTimeoutMs).then(
+    ({ incarnation }) => ({ incarnation }),
+    () => ({}),
+  );
+}
+
+/** True if all members that respond have reached this process at `url`. Undefined if none responds. */
+export async function isReachedAt(
+  url: string,
+  self: { readonly incarnation: string; readonly clusterId: string },
+  contacts: Contacts,
+  io: NodeIo,
+): Promise<boolean | undefined> {
+  const { answers } = await contacts.survey(helloTimeoutMs);
+  const witnesses = [...answers].filter(
+    ([, { cluster, incarnation }]) => cluster?.id === self.clusterId && incarnation !== self.incarnation,
+  );
+  // Releases up to 0.6.0 reject the request, which says nothing about the URL.
+  const outcomes = await Promise.allSettled(
+    witnesses.map(([at]) => ask(io, at, { kind: "call-back", url }, CallBackShape, 2 * helloTimeoutMs)),
+  );
+  const reports = outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
+  return reports.length === 0
+    ? undefined
+    : reports.every(({ incarnation }) => incarnation === self.incarnation);
+}
