@@ -41,6 +41,10 @@ const remedied = new Map<WaitCause | undefined, PublicText>([
   ["has-backups", publicText`the backup destination${containsBackups}`],
   ["members-down", membersDown.message],
   ["members-idle", membersIdle.message],
+  [
+    "unlisted-cluster",
+    publicText`this may be a copied or reused machine, because --peers lists no current member of its cluster`,
+  ],
 ]);
 
 export function publicWaitOf({ reason, cause }: WaitingState, hasSecret: boolean): PublicWait {

@@ -8,6 +8,7 @@ export interface NodeOptions {
   readonly name: string;
   /** True if `name` comes from the data directory, and the machine has another one. */
   readonly isRenamed?: boolean | undefined;
+  readonly hostName?: string | undefined;
   /** The advertised peer URLs. */
   readonly peerUrls: readonly string[];
   /** `--cluster-size`. */

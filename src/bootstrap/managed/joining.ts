@@ -20,10 +20,15 @@ const joinTimeoutMs = 10_000;
 /** The entry of {@link VolumeNote} for a member that starts with these options. */
 export function memberNote(
   { clusterId, memberId }: Pick<JoinPlan, "clusterId" | "memberId">,
-  { name, walDirectory }: NodeOptions,
+  { name, hostName, walDirectory }: NodeOptions,
 ): NonNullable<VolumeNote["member"]> {
-  const ids = { clusterId: hexId(clusterId), memberId: hexId(memberId) };
-  return walDirectory === undefined ? { ...ids, name } : { ...ids, name, walDirectory };
+  return {
+    clusterId: hexId(clusterId),
+    memberId: hexId(memberId),
+    name,
+    ...(hostName !== undefined && { hostName }),
+    ...(walDirectory !== undefined && { walDirectory }),
+  };
 }
 
 export class Joining {

@@ -116,7 +116,8 @@ export class ManagedNode {
     const isMember =
       this.#memberId !== undefined &&
       this.#trouble?.cause !== "removed" &&
-      this.#refusal?.reason !== "duplicate";
+      this.#refusal?.reason !== "duplicate" &&
+      this.#waiting?.cause !== "unlisted-cluster";
     if (this.#member === undefined && isMember)
       this.#contacts.announceTo(this.#contacts.others, this.#options.peerUrls[0]!);
     this.#io.clock.after(announceMs, () => this.#announceWhileStarting());
@@ -438,7 +439,8 @@ export class ManagedNode {
     const hellos = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(hellos);
     if (this.#refusal !== undefined) return this.#refusal;
-    const obstacle = this.#rivals && rivalObstacle(this.#rivals, hellos, name);
+    const obstacle =
+      this.#strangerObstacle(found) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
     // A peer with the id of this member has another history.
@@ -463,6 +465,15 @@ export class ManagedNode {
 
   #othersIn({ answers }: Survey): Hello[] {
     return [...answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
+  }
+
+  #strangerObstacle(found: Survey): Waiting | undefined {
+    const { note } = this.#volume;
+    const ties =
+      note.member === undefined
+        ? tiesOfEmpty(this.#contacts.isRecognized, found)
+        : tiesOfData(note, { ...this.#options, incarnation: this.#incarnation }, found);
+    return ties && strangerObstacle(ties);
   }
 
   /** Two processes with one member id would evict each other, and each would seem to have lost what the other wrote. */
@@ -528,6 +539,8 @@ export class ManagedNode {
     }
     const isRunning = hasRunningMember(found);
     if (isEmpty && !isRunning) return this.#forming.advance(found);
+    const stranger = isRunning ? this.#strangerObstacle(found) : undefined;
+    if (stranger !== undefined) return stranger;
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning
       ? await this.#joining.advance(found, reason, hasDiverged)

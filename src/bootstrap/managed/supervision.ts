@@ -254,7 +254,7 @@ export async function supervise(
     const isFormerDue = (announcedMs += announceMs) % announceToFormerMs === 0 && options.settleMs === 0;
     const former = record && isFormerDue ? formerAddresses({ record, members }) : [];
     const own = members.find(({ ID }) => ID === member.id)?.peerURLs ?? options.peerUrls;
-    contacts.announceTo([...absent, ...former], own[0]!);
+    contacts.announceTo([...absent, ...former.map((one) => ({ ...one, isFormer: true }))], own[0]!);
     if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
   }
 

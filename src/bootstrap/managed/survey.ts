@@ -29,12 +29,21 @@ export interface Survey {
   readonly failures: ReadonlyMap<string, string>;
 }
 
+export interface Addressee {
+  readonly name: string;
+  readonly peerUrl: string;
+  /** True if no member has this address any more. */
+  readonly isFormer?: boolean;
+}
+
 /** The only source of addresses, so that no decision depends on `--peers` alone. */
 export class Contacts {
   /** The latest member list. The volume's note lags behind it while the disk is full. */
   members: VolumeNote["members"];
   /** When each member last said that its cluster exists, by its peer URL if it gave one. */
   readonly #announced = new Map<string | undefined, number>();
+  /** When an announcement last came to this machine's name, or to the address of a current member. */
+  #recognizedAtMs = Number.NEGATIVE_INFINITY;
   /** The peer URLs to which an announcement is on its way. */
   readonly #announcing = new Set<string>();
   /** By this time, the members that miss this machine have announced themselves. */
@@ -49,27 +58,35 @@ export class Contacts {
   }
 
   /** A wiped machine must find the cluster, and must not form another one, whatever its `--peers` lists. */
-  announceTo(addressees: readonly { name: string; peerUrl: string }[], ownUrl: string): void {
-    for (const { name, peerUrl } of addressees) {
+  announceTo(addressees: readonly Addressee[], ownUrl: string): void {
+    for (const { peerUrl, ...addressee } of addressees) {
       if (this.#announcing.has(peerUrl)) continue;
       this.#announcing.add(peerUrl);
-      const request: ManagedRequest = { kind: "cluster-exists", name, peerUrls: [ownUrl] };
+      const request: ManagedRequest = { kind: "cluster-exists", ...addressee, peerUrls: [ownUrl] };
       const done = () => this.#announcing.delete(peerUrl);
       ask(this.io, peerUrl, request, Type.Unknown(), 2 * announceMs).then(done, done);
     }
   }
 
   /** The other members, as far as they are stored. */
-  get others(): { name: string; peerUrl: string }[] {
+  get others(): Addressee[] {
     const members = (this.members ?? this.volume.note.members ?? []).filter(
       ({ name }) => name !== this.options.name,
     );
-    // Names are missing until a new member has caught up. Only earlier releases compare them.
+    // Names are missing until a new member has caught up. The recipient needs none at a current address.
     return members.map(({ name, peerUrls }) => ({ name: name || "unknown", peerUrl: peerUrls[0]! }));
   }
 
-  heard(url: string | undefined): void {
-    if (this.#announcers().length < urlsMax) this.#announced.set(url, this.io.clock.monotonicMs());
+  heard({ name, peerUrls, isFormer }: Extract<ManagedRequest, { kind: "cluster-exists" }>): void {
+    const nowMs = this.io.clock.monotonicMs();
+    if (this.#announcers().length < urlsMax) this.#announced.set(peerUrls?.[0], nowMs);
+    // At a current address the name is not compared, because a wiped machine may have another one.
+    if (isFormer !== true || name === this.options.name) this.#recognizedAtMs = nowMs;
+  }
+
+  /** Whether a cluster has recently claimed this machine by more than the former address of another member. */
+  get isRecognized(): boolean {
+    return this.io.clock.monotonicMs() - this.#recognizedAtMs < announcementMs;
   }
 
   /** Whether a cluster has recently claimed this machine as a current or former member. */

@@ -38,6 +38,8 @@ const NoteShape = Type.Object({
       clusterId: HexId,
       memberId: HexId,
       name: Type.String(),
+      /** The host on which it last started. Absent up to release 0.6.0. */
+      hostName: Type.Optional(Type.String()),
       walDirectory: Type.Optional(Type.String()),
     }),
   ),

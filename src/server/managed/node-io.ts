@@ -1,5 +1,5 @@
 /** Connects the protocol of managed mode to the real network, DNS and disk. */
-import { networkInterfaces } from "node:os";
+import { hostname, networkInterfaces } from "node:os";
 import { currentAddresses, currentServiceRecords, sourceAddressFor } from "../../client/names";
 import type { ManagedOptions, ServerOptions } from "../../config/server-options";
 import { systemClock, systemRng } from "../../base/system";
@@ -41,6 +41,7 @@ export function nodeOptionsOf(
       return discovery.advertised.initialAdvertisePeerUrls;
     },
     isRenamed: managed.machineName !== name,
+    hostName: hostname(),
     size: managed.clusterSize,
     peers: options.effectiveFlags["peers"]!,
     isOutsideKubernetes:

@@ -247,7 +247,15 @@ export class Machine {
         : (storedMember(this.note, hostName)?.name ?? hostName);
     const isRenamed = hostName !== undefined && hostName !== "localhost";
     const hasPartialList = (firstFlags?.peers.length ?? size) < size;
-    const place = { name, isRenamed, hasPartialList, peerUrls: [this.url], dataDirectory, logSegmentBytes };
+    const place = {
+      name,
+      isRenamed,
+      hostName: hostName ?? this.name,
+      hasPartialList,
+      peerUrls: [this.url],
+      dataDirectory,
+      logSegmentBytes,
+    };
     const forceNewCluster = this.isForced;
     const node = new ManagedNode({ ...place, size, peers: "peers", settleMs, forceNewCluster }, io);
     this.node = node;

@@ -122,7 +122,19 @@ export async function checkSameMembers(world: World, mistake: string, before: st
   );
 }
 
-/** A copy of a running member's volume is started under the same name at another address. */
+/** The copy has another name, and its `--peers` lists only itself. */
+async function startCopyFirst(world: World, original: ClusterMember, copy: ClusterMember): Promise<void> {
+  const { members, journal } = world;
+  await members.stop(original);
+  await members.launch(copy);
+  const state = await members.reaches(copy, /^ok$|may be a cop/);
+  journal.check("mistake has no effect", state === "ok" ? [`a copy of ${original.name} has joined`] : []);
+  await members.stop(copy);
+  await members.launch(original);
+  await world.settle();
+}
+
+/** A copy of a member's volume is started at another address: beside the original, and while that is stopped. */
 export const startCopy: Action = {
   isCalm: true,
   async run(world) {
@@ -143,6 +155,7 @@ export const startCopy: Action = {
       world.anonymous.sweep(spare);
       await members.stop(spare);
     }
+    await startCopyFirst(world, original, spare);
     members.unmanaged.add(spare);
     const unmanaged = await members.launch(spare, [], true).finally(() => members.unmanaged.clear());
     await journal.until("the copy is refused without managed mode", () =>

@@ -1,0 +1,139 @@
+/** Machines get other addresses, are copied, and are reused. Only a move may take a member's place. */
+import { expect } from "bun:test";
+import { cpSync } from "node:fs";
+import { which } from "../../tools/install";
+import { isolatedTest } from "../containers/isolation";
+import type { Machine } from "./machine";
+import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand } from "./readme-cluster";
+
+function machineTest(name: string, count: number, scenario: (cluster: ReadmeCluster) => Promise<void>): void {
+  isolatedTest(import.meta.path, name, () => ReadmeCluster.run(count, scenario), ensureCurl);
+}
+
+const withPeers = (...peers: string[]): string => readmeCommand.replace(founders.join(), peers.join());
+
+function copy(cluster: ReadmeCluster, from: string, to: string): void {
+  cpSync(cluster.on(from).home, cluster.on(to).home, { recursive: true });
+}
+
+/** Waits until the machine has decided, and expects that it stays out with a message that contains `text`. */
+async function expectStaysOut(cluster: ReadmeCluster, name: string, text: string): Promise<void> {
+  const decided = /lists no|admitted as a learner|opened the state database|cannot add/;
+  await eventually(async () => expect(cluster.on(name).log()).toMatch(decided));
+  expect(cluster.on(name).log()).toContain(text);
+  await cluster.untilWaiting(name, text);
+  expect(await cluster.get(name, "/readyz")).toContain("--peers lists no current member");
+}
+
+async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void> {
+  await cluster.start();
+  const ids = await cluster.untilVoters(founders);
+  const listed = await cluster.keelson("ctl member list");
+  await cluster.on("db-3").stop();
+  copy(cluster, "db-3", "db-4");
+  cluster.on("db-4").start(withPeers("db-4", "db-5") + flags);
+  await expectStaysOut(cluster, "db-4", "this may be a copy of db-3");
+  cluster.on("db-3").start(readmeCommand);
+  expect(await cluster.untilVoters(founders)).toEqual(ids);
+  expect(await cluster.keelson("ctl member list")).toBe(listed);
+
+  for (const name of ["db-3", "db-4"]) await cluster.on(name).stop();
+  await cluster.on("db-4").run("rm -r default.keelson");
+  copy(cluster, "db-3", "db-4");
+  cluster.on("db-4").start(withPeers("db-1", "db-2", "db-4") + flags);
+  const moved = `${ids["db-3"]}, started, db-3, https://db-4:2380`;
+  await eventually(async () => expect(await cluster.keelson("ctl member list")).toContain(moved));
+}
+
+machineTest("a copy that starts first waits until --peers lists a current member", 5, startCopyFirst);
+
+machineTest("a copy waits although --name is the same", 5, (cluster) =>
+  startCopyFirst(cluster, " --name db-3"),
+);
+
+machineTest(
+  "copies of all members wait beside their cluster, and continue it once it is gone",
+  6,
+  async (cluster) => {
+    const copies = ["db-4", "db-5", "db-6"];
+    await cluster.start();
+    for (const name of founders) await cluster.on(name).stop();
+    for (const [at, name] of founders.entries()) copy(cluster, name, copies[at]!);
+    for (const name of ["db-1", "db-2"]) cluster.on(name).start(readmeCommand);
+    await eventually(async () => expect(await cluster.get("db-1", "/readyz")).toBe("ok\n"));
+    for (const name of copies) cluster.on(name).start(withPeers(...copies));
+    await expectStaysOut(cluster, "db-6", "this may be a copy of db-3");
+
+    for (const name of [...copies, "db-1", "db-2"]) await cluster.on(name).stop();
+    // Alone, it cannot tell a renumbered cluster from one that is cut off.
+    cluster.on("db-6").start(withPeers(...copies));
+    await cluster.untilWaiting("db-6", "If all members have moved");
+    for (const name of ["db-4", "db-5"]) cluster.on(name).start(withPeers(...copies));
+    for (const name of copies)
+      await eventually(async () => expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("hello"));
+  },
+);
+
+machineTest(
+  "a reused machine does not take a free place in the cluster that it has left",
+  5,
+  async (cluster) => {
+    await cluster.start();
+    await cluster.keelson("managed remove db-3");
+    await cluster.untilVoters(["db-1", "db-2"]);
+    await cluster.wipe("db-3");
+    await cluster.keelson("scale 3");
+    const reused = cluster.on("db-3");
+    await reused.setHostName("test-1");
+    const { length } = reused.log();
+    reused.start(withPeers("db-3", "db-4", "db-5"));
+    await eventually(async () =>
+      expect(reused.log().slice(length)).toMatch(/lists none|admitted as a learner/),
+    );
+    expect(reused.log().slice(length)).toContain("once had another member at this address");
+    expect(await cluster.keelson("managed status")).not.toContain("test-1");
+
+    await reused.stop();
+    reused.start(withPeers("db-1", "db-2", "db-3"));
+    await eventually(async () =>
+      expect(await cluster.keelson("ctl member list")).toContain("started, test-1"),
+    );
+  },
+);
+
+async function changeAddress(machine: Machine, address: string): Promise<void> {
+  const ip = which("ip")!;
+  await machine.run(`${ip} address flush dev eth0; ${ip} address add ${address}/16 dev eth0`);
+}
+
+async function moveTwoMembers(cluster: ReadmeCluster, isByAddress: boolean): Promise<void> {
+  const command = withPeers(...founders.map((name) => (isByAddress ? cluster.on(name).host.address : name)));
+  await cluster.start(founders, command);
+  for (const [name, address] of [
+    ["db-3", "10.88.9.3"],
+    ["db-2", "10.88.9.2"],
+  ] as const) {
+    const machine = cluster.on(name);
+    await machine.stop();
+    await changeAddress(machine, address);
+    // As on Debian. DNS has only the old address, and does not know the new name.
+    const hostName = isByAddress ? name : `new-${name}`;
+    await machine.setHostName(hostName);
+    await machine.run(`printf '127.0.0.1 localhost\\n127.0.1.1 ${hostName}\\n' > /etc/hosts`);
+    machine.start(command);
+    await eventually(async () => expect(machine.log()).toContain("updated this member's peer URLs"));
+    const listed = await cluster.get("db-1", "/api/v1/members");
+    expect(listed).toContain(`https://${address}:2380`);
+    if (isByAddress) expect(listed).toContain(`https://${address}:2379`);
+  }
+}
+
+machineTest("moved members register addresses at which the others reach them", 3, (cluster) =>
+  moveTwoMembers(cluster, true),
+);
+
+machineTest(
+  "moved members register IP addresses if the others cannot resolve their new names",
+  3,
+  (cluster) => moveTwoMembers(cluster, false),
+);
