@@ -113,6 +113,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#replace-a-member":
       "replace-a-dead-member in-managed-mode automatic-repair rolled-back-disks pausing checking-the-state",
     "#restart-a-member": "restarts-removals-disasters restart-or-move-a-member rolling-restarts",
+    "#move-a-member": "change-a-member-s-address",
     "#clusters-without-managed-mode":
       "without-managed-mode create-a-cluster-manually converting-an-existing-cluster",
     "production#start-the-cluster": "starting-the-members",
