@@ -26,11 +26,14 @@ export function releaseStartReserve(directories: Iterable<string>, bytes: number
   }
 }
 
-/** Reserves space for the next start: `bytes`, or less if the disk does not have as much. */
+/**
+ * Reserves space for the next start: `bytes`, or less if the disk does not have as much. An empty directory stays empty.
+ * `kubeadm reset` empties it while the member is still stopping, and `kubeadm join` refuses one that is not empty.
+ */
 export function keepStartReserve(directories: Iterable<string>, bytes: number, disk: Disk): void {
   for (const directory of directories) {
     attempt(() => {
-      if (hasStartReserve(directory, disk)) return;
+      if (hasStartReserve(directory, disk) || disk.list(directory).length === 0) return;
       const file = disk.open(join(directory, fileName), "create");
       try {
         allocateMost(file, Math.min(bytes, Math.floor(disk.sizeBytes(directory) * shareMax)));

@@ -59,6 +59,17 @@ test("members whose directories were emptied are reported and store no writes, a
   }
 });
 
+test("a member that stops leaves an emptied directory empty, as kubeadm join requires after a reset", async () => {
+  const server = await startKeelson();
+  try {
+    empty(server.dataDir);
+    await server.stop();
+    expect(fs.readdirSync(server.dataDir)).toEqual([]);
+  } finally {
+    await server.kill();
+  }
+});
+
 test("a member waits for its database to come back, replaces a deleted log, and loses no write", async () => {
   const dataDir = scratchDir("restart-files");
   let server = await startKeelson({ dataDir });
