@@ -22,7 +22,7 @@ test("each leader or membership change is logged once, and nothing is logged oth
   expect(told()).toEqual([
     "info this member leads the cluster 2",
     "warn lost contact with the leader 1 3",
-    "info another member leads the cluster a 3",
+    "info another member was elected leader a 3",
   ]);
   changes.members([member(1), member(2, "http://m2:2380", true)]);
   changes.members([member(1), member(2)]);

@@ -30,7 +30,7 @@ export class ClusterChanges {
     if (leader === this.#self) this.#log("info", becameLeaderMessage, { term });
     // The election may have been long ago.
     else if (leader !== noMember)
-      this.#log("info", "another member leads the cluster", { leader: hexId(leader), term });
+      this.#log("info", "another member was elected leader", { leader: hexId(leader), term });
     else this.#log("warn", "lost contact with the leader", { former: hexId(former), term });
   }
 
