@@ -1,6 +1,6 @@
 /** etcd's procedures for restoring, wiping, replacing and rolling back a member, run against Keelson. */
 import { expect, test } from "bun:test";
-import { cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
 import { programFolder } from "../../terminal/programs";
@@ -152,13 +152,35 @@ test("a replaced member names the directory to empty; the cluster then converts 
     true,
     false,
   ]);
-  const { etcd } = await ensureEtcd();
-  const [, , stale] = cluster.members.map((member) =>
-    stage.start([etcd, ...member.addressFlags(), ...member.clusterFlags("new", cluster.members)]),
-  );
-  for (const { clientUrl } of [first, second]) {
+  const newest = join(scratchDir("newest"), "newest.db");
+  copyFileSync(join(first.dataDir, "member/snap/db"), newest);
+  const { etcd, etcdutl } = await ensureEtcd();
+  const startEtcds = () =>
+    cluster.members.map((member) =>
+      stage.start([etcd, ...member.addressFlags(), ...member.clusterFlags("new", cluster.members)]),
+    );
+  const expectData = async ({ clientUrl }: ClusterMember) => {
     await change(async () => (await fetch(`${clientUrl}/health`)).ok);
     expect(await hashOf(stage.client(clientUrl))).toEqual(hash);
+  };
+  const etcds = startEtcds();
+  for (const member of [first, second]) await expectData(member);
+  await etcds[2]!.says("cluster ID mismatch");
+
+  // The manual's remedy gives all three the newest data.
+  for (const { child } of etcds) child.kill("SIGKILL");
+  await Promise.all(etcds.map(({ child }) => child.exited));
+  const members = cluster.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join();
+  for (const { name, peerUrl, dataDir } of cluster.members) {
+    const remedy = manualBlock("runbook: roll back to the newest data")
+      .replace("etcdutl", etcdutl)
+      .replace("newest.db", newest)
+      .replace(/db-1=\S+/, members)
+      .replace("https://db-1:2380", peerUrl)
+      .replace("db-1", name)
+      .replaceAll(" data/", ` ${dataDir}/`);
+    await stage.start(["sh", "-ec", remedy], scratchDir("remedy")).output();
   }
-  await stale!.says("cluster ID mismatch");
+  startEtcds();
+  for (const member of cluster.members) await expectData(member);
 });
