@@ -28,6 +28,7 @@ jobs:
             faults,
             deploy,
             applications,
+            kubeadm,
             interfaces,
             robustness,
             kubernetes,
@@ -39,7 +40,8 @@ jobs:
     # The tests install Debian's packages, mount small file systems and create network namespaces.
     container:
       image: node:22-bookworm
-      options: --privileged --init
+      # The nodes of the part "kubeadm" mount overlays, which cannot write to the container's own overlay.
+      options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v5
         with:

@@ -1,7 +1,6 @@
 /** The programs that check the Compose project and the alert rules. */
-import { readdirSync } from "node:fs";
 import { join } from "node:path";
-import { asRoot, cachedTool, condaTool, runToEnd } from "./install";
+import { cachedTool, condaTool, unpackDebianPackages } from "./install";
 
 export const composeTool = condaTool("docker-compose", "docker-compose", "5.5.1");
 
@@ -10,10 +9,5 @@ export const promtoolTool = cachedTool(
   "promtool",
   "unpacked from Debian's package prometheus; version not pinned",
   "promtool",
-  (folder) => {
-    runToEnd([...asRoot(), "apt-get", "-qq", "update"]);
-    runToEnd(["apt-get", "-qq", "download", "prometheus"], { cwd: folder });
-    runToEnd(["dpkg-deb", "--extract", readdirSync(folder)[0]!, "files"], { cwd: folder });
-    return join(folder, "files/usr/bin/promtool");
-  },
+  (folder) => join(unpackDebianPackages(["prometheus"], folder), "usr/bin/promtool"),
 );

@@ -24,7 +24,6 @@ export const fullOnlyPaths: readonly string[] = [
   // Deployments
   "test/applications/",
   "test/compat/manual-clusters",
-  "test/compat/migration/kubeadm",
   "test/compat/package",
   "test/deploy/chart/scenario",
   "test/deploy/chart/values",
@@ -33,6 +32,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/deploy/kubernetes/secret-rotation",
   "test/deploy/machines/",
   "test/deploy/systemd/install",
+  "test/kubeadm/",
 
   // axe, and long sessions in a browser
   "test/console/activity",

@@ -4,7 +4,7 @@
  */
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 import { messageOf } from "../../src/base/errors";
@@ -140,19 +140,36 @@ export function cachedTool(
   });
 }
 
+const condaSource = "from conda-forge with micromamba";
+
+/** Unpacks a package without its dependencies into the empty `folder`, and returns the folder of its programs. */
+function unpackCondaPackage(packageName: string, version: string, folder: string): string {
+  const prefix = join(folder, "prefix");
+  const options = ["-qy", "--override-channels", "-c", "conda-forge", "--no-deps", "--always-copy"];
+  runToEnd(["micromamba", "create", ...options, "-p", prefix, `${packageName}=${version}`]);
+  return join(prefix, "bin");
+}
+
 /** A statically linked program from conda-forge. */
 export function condaTool(program: string, packageName: string, version: string): Tool {
-  return cachedTool(
-    `${program} ${version}`,
-    "from conda-forge with micromamba",
-    `${program}-${version}`,
-    (folder) => {
-      const prefix = join(folder, "prefix");
-      const options = ["-qy", "--override-channels", "-c", "conda-forge", "--no-deps", "--always-copy"];
-      runToEnd(["micromamba", "create", ...options, "-p", prefix, `${packageName}=${version}`]);
-      return join(prefix, "bin", program);
-    },
+  return cachedTool(`${program} ${version}`, condaSource, `${program}-${version}`, (folder) =>
+    join(unpackCondaPackage(packageName, version, folder), program),
   );
+}
+
+/** A folder with all programs of a package from conda-forge. */
+export function condaPackageTool(packageName: string, version: string): Tool {
+  return cachedTool(`${packageName} ${version}`, condaSource, `${packageName}-${version}`, (folder) =>
+    unpackCondaPackage(packageName, version, folder),
+  );
+}
+
+/** Unpacks Debian's packages in the empty `folder` without installing them, and returns the root of their files. */
+export function unpackDebianPackages(packageNames: readonly string[], folder: string): string {
+  runToEnd([...asRoot(), "apt-get", "-qq", "update"]);
+  runToEnd(["apt-get", "-qq", "download", ...packageNames], { cwd: folder });
+  for (const file of readdirSync(folder)) runToEnd(["dpkg-deb", "--extract", file, "files"], { cwd: folder });
+  return join(folder, "files");
 }
 
 /** A folder for PYTHONPATH with exactly the packages of a requirements file. Their programs are in `bin`. */

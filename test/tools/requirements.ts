@@ -8,6 +8,7 @@ import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool, olderEtcdTools } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
 import { kmsPluginTool } from "./kms";
+import { kubeadmTools } from "./kubeadm";
 import { controlPlaneTools, helmTool } from "./kubernetes";
 import { releaseTools } from "./released";
 import { robustnessTool } from "./robustness";
@@ -51,12 +52,15 @@ const systemTools: readonly Tool[] = [
   ...clientLibraryTools,
 ];
 
-/** CI installs neither the tools of the applications nor the older releases of etcd. */
+function toolsOfFolder(file: string): readonly Tool[] {
+  if (file.startsWith("test/applications/")) return applicationTools;
+  return file.startsWith("test/kubeadm/") ? kubeadmTools : systemTools;
+}
+
+/** CI installs neither the tools of the applications and of kubeadm, nor the older releases of etcd. */
 function toolsOf(files: readonly string[], isFull: boolean): Tool[] {
   return [
-    ...new Set(
-      files.flatMap((file) => (file.startsWith("test/applications/") ? applicationTools : systemTools)),
-    ),
+    ...new Set(files.flatMap(toolsOfFolder)),
     ...(files.some((file) => /^test\/(?:bench|compat|deploy)\//.test(file)) ? controlPlaneTools(isFull) : []),
     ...(files.includes("test/compat/migration/weak-freeze.test.ts") ? Object.values(olderEtcdTools) : []),
   ];
@@ -88,6 +92,7 @@ export function systemPlan(files: readonly string[], isFull: boolean): string {
     "  install Debian packages",
     "  mount and freeze small file systems in the temporary directory",
     "  run examples of the manual and the deployment files in network namespaces",
+    "  run kubeadm, kubelets and containerd in namespaces and cgroups",
     "  restore a snapshot for another user",
     rootAccess(),
   ].join("\n");

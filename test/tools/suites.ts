@@ -21,6 +21,7 @@ const systemFolders = [
   "differential",
   "faults",
   "fuzz",
+  "kubeadm",
   "rest",
   "terminal",
 ];
@@ -50,6 +51,7 @@ export const partPaths: Readonly<Record<string, readonly string[]>> = {
   faults: ["test/faults/", "test/fuzz/"],
   deploy: ["test/deploy/"],
   applications: ["test/applications/"],
+  kubeadm: ["test/kubeadm/"],
   interfaces: [
     "src/",
     "test/bench/",
@@ -104,6 +106,8 @@ export const exclusiveFiles: readonly string[] = [
   "test/faults/scenarios.test.ts",
   "test/faults/stop.test.ts",
   "test/faults/strangers.test.ts",
+  "test/kubeadm/single-node.test.ts",
+  "test/kubeadm/three-nodes.test.ts",
   "test/sim/batch.system.test.ts",
 ];
 

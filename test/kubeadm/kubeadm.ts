@@ -1,0 +1,106 @@
+/** Runs kubeadm on nodes, with the settings that nodes in namespaces need. */
+import { hash, X509Certificate } from "node:crypto";
+import { kubeadmVersion } from "../tools/kubeadm";
+import type { Command } from "./command";
+import type { Node } from "./node";
+import { kubernetesRepository } from "./software";
+
+const apiVersion = "kubeadm.k8s.io/v1beta4";
+const token = "abcdef.0123456789abcdef";
+const certificateKey = "7".repeat(64);
+const nodeRegistration = {
+  taints: [],
+  imagePullPolicy: "Never",
+  ignorePreflightErrors: ["SystemVerification"],
+};
+
+const kubeletConfiguration = {
+  apiVersion: "kubelet.config.k8s.io/v1beta1",
+  kind: "KubeletConfiguration",
+  cgroupDriver: "cgroupfs",
+  failCgroupV1: false,
+  failSwapOn: false,
+  oomScoreAdj: 0,
+  maxOpenFiles: 20_000,
+  resolvConf: "/etc/resolv.conf",
+  // The nodes share this machine's disk, which may be nearly full.
+  evictionHard: { "nodefs.available": "100Mi", "imagefs.available": "100Mi" },
+  imageGCHighThresholdPercent: 100,
+};
+
+/** The section `etcd` of kubeadm's ClusterConfiguration. */
+export interface EtcdSection {
+  readonly etcd: { readonly local: Readonly<Record<string, string>> };
+}
+
+function startKubeadm(node: Node, words: string, documents: readonly object[]): Command {
+  node.write("/opt/kubeadm.yaml", documents.map((document) => JSON.stringify(document)).join("\n---\n"));
+  return node.start(`kubeadm ${words} --config /opt/kubeadm.yaml`);
+}
+
+export async function init(node: Node, etcdSection?: EtcdSection): Promise<void> {
+  await startKubeadm(node, "init --upload-certs", [
+    {
+      apiVersion,
+      kind: "InitConfiguration",
+      bootstrapTokens: [{ token }],
+      certificateKey,
+      localAPIEndpoint: { advertiseAddress: node.address },
+      nodeRegistration,
+    },
+    {
+      apiVersion,
+      kind: "ClusterConfiguration",
+      kubernetesVersion: `v${kubeadmVersion}`,
+      imageRepository: kubernetesRepository,
+      controlPlaneEndpoint: `${node.address}:6443`,
+      dns: { disabled: true },
+      proxy: { disabled: true },
+      ...etcdSection,
+    },
+    kubeletConfiguration,
+  ]).succeeds();
+}
+
+/** Adds a control plane node to the cluster that `first` has founded. */
+export async function join(node: Node, first: Node): Promise<void> {
+  const { publicKey } = new X509Certificate(first.read("/etc/kubernetes/pki/ca.crt"));
+  const caCertHashes = [`sha256:${hash("sha256", publicKey.export({ type: "spki", format: "der" }))}`];
+  await startKubeadm(node, "join", [
+    {
+      apiVersion,
+      kind: "JoinConfiguration",
+      controlPlane: { localAPIEndpoint: { advertiseAddress: node.address }, certificateKey },
+      discovery: { bootstrapToken: { apiServerEndpoint: `${first.address}:6443`, token, caCertHashes } },
+      nodeRegistration,
+    },
+  ]).succeeds();
+}
+
+export async function reset(node: Node): Promise<void> {
+  await node.run("kubeadm reset --force");
+}
+
+/** Upgrades to the installed version of Kubernetes, so only what the ClusterConfiguration has changed is replaced. */
+export function startUpgrade(node: Node, timeouts: Readonly<Record<string, string>> = {}): Command {
+  const apply = {
+    kubernetesVersion: `v${kubeadmVersion}`,
+    imagePullPolicy: "Never",
+    // The cluster has no CoreDNS.
+    ignorePreflightErrors: ["SystemVerification", "CoreDNSUnsupportedPlugins", "CoreDNSMigration"],
+  };
+  return startKubeadm(node, "upgrade apply --yes", [
+    { apiVersion, kind: "UpgradeConfiguration", apply, timeouts },
+  ]);
+}
+
+/** Does what `kubectl edit configmap kubeadm-config` does: sets these fields, and keeps all others. */
+export async function editConfiguration(node: Node, { etcd }: EtcdSection): Promise<void> {
+  const kubectl = (verb: string) => `kubectl -n kube-system ${verb} configmap kubeadm-config`;
+  const text = await node.run(`${kubectl("get")} -o jsonpath={.data.ClusterConfiguration}`);
+  const old = Bun.YAML.parse(text) as EtcdSection;
+  const edited = { ...old, etcd: { local: { ...old.etcd.local, ...etcd.local } } };
+  const patch = { data: { ClusterConfiguration: Bun.YAML.stringify(edited, null, 2) } };
+  node.write("/opt/patch.json", JSON.stringify(patch));
+  await node.run(`${kubectl("patch")} --patch-file /opt/patch.json`);
+}

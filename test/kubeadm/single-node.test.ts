@@ -1,0 +1,82 @@
+/** A kubeadm cluster with one control plane node. */
+import { expect } from "bun:test";
+import { isolatedTest } from "../deploy/containers/isolation";
+import { editConfiguration, init, join, reset } from "./kubeadm";
+import type { Node } from "./node";
+import {
+  apiServersOf,
+  bootNodes,
+  etcdSectionOf,
+  expectCalmKubelets,
+  installTools,
+  logStep,
+  pauseMsMax,
+  refusalOf,
+  runBlock,
+  storesOf,
+} from "./scene";
+import { Workload } from "./workload";
+
+async function changeImage(node: Node, workload: Workload): Promise<void> {
+  await runBlock("kubeadm: prepare", node);
+  await workload.verify();
+  const before = { apiServers: await apiServersOf(node), relists: workload.relists };
+  const sinceMs = performance.now();
+  await runBlock("kubeadm: single node", node);
+  await workload.verify();
+  const pauseMs = workload.longestPauseMs(sinceMs);
+  logStep(`the change of the image paused writes for ${pauseMs} ms`);
+  expect(pauseMs).toBeLessThan(pauseMsMax);
+  expect({ apiServers: await apiServersOf(node), relists: workload.relists }).toEqual(before);
+  expect(await storesOf(node)).toEqual(["Keelson"]);
+  expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
+}
+
+isolatedTest(
+  import.meta.path,
+  "a single node migrates as the manual says, and a second one can join it",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const [first, second] = (await bootNodes(stack, 2)) as [Node, Node];
+    await init(first);
+    const workload = stack.use(new Workload([first]));
+    await runBlock("kubeadm: prepare", first);
+    expect(await refusalOf("kubeadm: start", first)).toContain("at least three members");
+
+    await changeImage(first, workload);
+    await runBlock("kubeadm: single node: roll back", first);
+    await workload.verify();
+    expect(await storesOf(first)).toEqual(["etcd"]);
+
+    await changeImage(first, workload);
+    await editConfiguration(first, etcdSectionOf("kubeadm: image"));
+    await runBlock("kubeadm: check configuration", first);
+    logStep("kubeadm join");
+    await join(second, first);
+    await workload.verify();
+    await stack.use(new Workload([second])).verify();
+    expect(await storesOf(second)).toEqual(["Keelson"]);
+    expectCalmKubelets(first, second);
+  },
+  installTools,
+);
+
+isolatedTest(
+  import.meta.path,
+  "kubeadm init works with the drop-in image, also after a reset",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const [node] = (await bootNodes(stack, 1)) as [Node];
+    for (const round of [1, 2]) {
+      logStep(`kubeadm init and reset, round ${round}`);
+      await init(node, etcdSectionOf("kubeadm: image"));
+      using workload = new Workload([node]);
+      await workload.verify();
+      expect(await storesOf(node)).toEqual(["Keelson"]);
+      await reset(node);
+      expect(await node.run("ls -A /var/lib/etcd")).toBe("");
+    }
+    expectCalmKubelets(node);
+  },
+  installTools,
+);
