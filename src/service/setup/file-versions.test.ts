@@ -92,6 +92,21 @@ describe("a member that is behind", () => {
   });
 });
 
+test("an unchanged file does not undo the version of a member that has been removed", async () => {
+  const keeping = (keep: string) => setupWith("one", { backup: { schedule: "1h", to: ["/backups"], keep } });
+  const [scene, m1, m2] = await startedWith(keeping("last=2"));
+  await scene.restart(m1, keeping("last=30"));
+  const { id } = m1.member!;
+  const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;
+  await scene.rewriteVersions(
+    Object.fromEntries(Object.entries(stored).filter(([key]) => key !== hex16(id))),
+  );
+  scene.cluster.crash(m1);
+  await scene.restart(m2, keeping("last=2"));
+  expect(await pending(scene, keeping("last=30"))).toEqual([]);
+  await expectStatus(scene, m2, "No member has that version.");
+});
+
 test("files that release 0.6.0 has recorded with different hashes count as equal", async () => {
   const [scene, m1, m2, m3] = await startedWith(setupWith("one"));
   const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;

@@ -17,8 +17,6 @@ type Host = MemberWith<"state">;
 const inEffectKey = "latest";
 
 export interface FileFacts {
-  /** False in a new or recovered cluster, and until the first edit after release 0.4.0. */
-  readonly hasVersionInEffect: boolean;
   /** The file is that version. */
   readonly isInEffect: boolean;
   /** The file is this member's previous one. A new or repaired member has none, so any member's counts. */
@@ -43,13 +41,10 @@ export type FileAction = "apply" | "skip" | "wait";
 export function chooseAction(facts: FileFacts): FileAction {
   // A restart undoes nothing that was changed outside the file, unless that has left the cluster open.
   if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
+  // Only an edit can replace the version in effect, even if the last member with that version has been removed.
+  if (facts.isUnchanged) return "skip";
   // Fast-forward only: an edit counts if it was made to the version in effect.
-  if (facts.upToDateMembers.length > 0) {
-    if (facts.wasUpToDate) return "apply";
-    return facts.isUnchanged ? "skip" : "wait";
-  }
-  // An upgrade from 0.4.0 is not an edit.
-  if (!facts.hasVersionInEffect && facts.isUnchanged) return "skip";
+  if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
   // No rollout can reach the version in effect any more, so only the file's content can show its age.
   return facts.isOutdated ? "wait" : "apply";
 }
@@ -93,7 +88,6 @@ export class FileVersions {
     const [own, inEffect] = [this.#stored[this.#id], this.#stored[inEffectKey]];
     const { upToDateMembers } = this;
     return {
-      hasVersionInEffect: inEffect !== undefined,
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
       upToDateMembers,
