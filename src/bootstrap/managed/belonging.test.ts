@@ -19,6 +19,7 @@ const cluster = { id: "c", isLeader: true, voterUrls: names.map(urlOf), forkId: 
 const self = helloOf("db-3", "0");
 const running = helloOf("db-1", "1", { cluster });
 const movedPeer = helloOf("db-2", "2", { idleLog: { clusterId: "c", end: { index: 1, term: 1 } } });
+const lastMovedPeer = { ...movedPeer, name: "db-1", incarnation: "4" };
 const otherCluster = helloOf("test-1", "3", { cluster: { ...cluster, id: "d" } });
 
 function surveyOf(peers: string, answers: Record<string, Hello>, announcers: string[] = []): Survey {
@@ -54,7 +55,10 @@ test.each<[string, Survey, Place?]>([
   ["a move that lists a member", surveyOf("db-2,new", { "db-1": running })],
   ["a move that lists a member by another name", surveyOf("alias", { "db-1": running, alias: running })],
   ["a move that lists a member while all are down", surveyOf("db-2,new", {})],
-  ["a renumbered cluster", surveyOf("new,peer", { peer: movedPeer, "db-1": otherCluster })],
+  [
+    "a renumbered cluster",
+    surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer, "db-1": otherCluster }),
+  ],
   ["a renumbered single member", surveyOf("new", {}), { members: ["db-3"] }],
 ])("%s starts", (_, survey, place = {}) => expect(starts(survey, place)).toBe(true));
 
@@ -62,6 +66,7 @@ test.each<[string, Survey, Place?]>([
   ["a copy beside its cluster", surveyOf("new", { "db-1": running, new: self })],
   ["a copy that is cut off from its cluster", surveyOf("new,peer", { new: self })],
   ["a copy that lists other copies", surveyOf("new,peer", { "db-1": running, peer: movedPeer })],
+  ["a copy of a stopped cluster that lists only some others", surveyOf("new,peer", { peer: movedPeer })],
   ["a copy that lists another cluster", surveyOf("new,peer", { peer: otherCluster })],
   ["a copy that advertises the original's URL", surveyOf("new", { "db-1": running }), { advertised: "db-3" }],
   ["a copy that resolves the original's name to itself", surveyOf("new", { "db-1": running, "db-3": self })],

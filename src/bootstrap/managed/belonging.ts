@@ -18,7 +18,7 @@ export interface Ties {
   readonly listsMember: boolean;
   /** Where the cluster responds, not counting the addresses that only `--peers` has. */
   readonly livesAt: readonly string[];
-  /** Whether `--peers` leads to the data of another member. True if the cluster has no other. */
+  /** Whether `--peers` leads to the data of every other member. Copies of only some could outvote the other originals. */
   readonly listsMovedPeers: boolean;
 }
 
@@ -40,7 +40,7 @@ function copyText(name: string, livesAt: readonly string[]): string {
   const [cluster, remedy] =
     livesAt.length > 0
       ? [`of the cluster at ${livesAt.join(", ")}`, ""]
-      : ["of its cluster", " If all members have moved, list their new addresses, and start them."];
+      : ["of its cluster", " If all members have moved, list their new addresses, and start all of them."];
   return (
     `this may be a copy of ${name}: its name and address have both changed, and --peers lists no current member ` +
     `${cluster}. If ${name} has moved here, add a current member to --peers.${remedy} To start a separate cluster ` +
@@ -70,13 +70,15 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
       : (cluster?.id ?? idleLog?.clusterId) === member.clusterId);
   const storedUrls = stored.flatMap(({ peerUrls }) => peerUrls);
   const living = answersAt([...storedUrls, ...survey.announcers], survey, hasSameCluster);
-  const listed = answersAt(survey.discovered, survey, hasSameCluster);
+  const listedNames = [...answersAt(survey.discovered, survey, hasSameCluster).values()].map(
+    ({ name }) => name,
+  );
   return {
     dataOf: member.name,
     isRecognized: (isOnOwnHost && self.name === member.name) || keepsAddress,
     listsMember: listsAnyOf(living, storedUrls, survey),
     livesAt: [...living.keys()],
-    listsMovedPeers: stored.length === 1 || [...listed.values()].some(({ name }) => name !== member.name),
+    listsMovedPeers: stored.every(({ name }) => name === member.name || listedNames.includes(name)),
   };
 }
 
