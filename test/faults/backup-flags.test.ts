@@ -94,6 +94,18 @@ test("other destinations replace the schedule only when all voters have them", a
   await untilBackedUp(first.clientUrl);
 });
 
+test("one member's flags do not undo backup schedule off", async () => {
+  const folder = scratchDir("backup-flags");
+  const flagsFor = (name: string) => ["--backup-schedule=daily", `--backup-to=${join(folder, name)}`];
+  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: flagsFor("first") }) });
+  const [first, second] = members();
+  await until("the schedule is set", async () => (await storedAt(first)).schedule !== undefined);
+  expect((await commandOn(first, "backup schedule off")).code).toBe(0);
+  await restart(second, ...flagsFor("second"));
+  await untilWarned("2 voting members (m1, m3)");
+  expect((await storedAt(first)).schedule).toBeUndefined();
+});
+
 test("encryption is turned off only when all voters have --backup-recipient none", async () => {
   const { recipient } = generateIdentity();
   await startBackedUp(`--backup-recipient=${recipient}`);

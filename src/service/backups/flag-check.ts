@@ -38,7 +38,9 @@ function judgeFlags(records: Records, flags: Flags, objectors: Objectors): Condi
   if (schedule === undefined) {
     const text = "--backup-schedule off has stopped the backups, because the data was copied or restored.";
     const remedy = "Unless this is a test cluster, remove the flag and set the schedule again.";
-    return isOffInDoubt ? failed(name, text, remedy) : undefined;
+    if (isOffInDoubt) return failed(name, text, remedy);
+    // A pending `off` changes nothing while there is no schedule.
+    return flags.backupSchedule === "off" ? undefined : judgePending(flags, { ...objectors, recipients: [] });
   }
   const source = flags.restoreFrom?.destination;
   if (source !== undefined && !schedule.to.includes(source)) {

@@ -118,7 +118,9 @@ export class ScheduleFlags {
     if (this.#needsStoring(site)) {
       const voters = await askVoters(this.parts.member);
       if (this.#needsStoring(site)) {
-        const effect = effectOf(this.#stored?.schedule, this.#schedule);
+        const effect = isTurnedOff(this.#stored)
+          ? "replaces"
+          : effectOf(this.#stored?.schedule, this.#schedule);
         this.#waitFor(objectorsOf(effect, "schedule", this.text, voters));
         if (this.objectors.length > 0) return this.#handOver.check(this.isSuspended, voters);
         await this.#apply(site);
@@ -180,6 +182,11 @@ export class ScheduleFlags {
       schedule: schedule ?? "off",
     });
   }
+}
+
+/** Whether an operator has removed the schedule that flags had set. One member's older or newer flags must not undo that. */
+function isTurnedOff(stored: StoredSchedule | undefined): boolean {
+  return stored?.flags !== undefined && stored.flags !== offFlags && stored.schedule === undefined;
 }
 
 /** A copy inherits the record that `off` was applied. So it counts only on the same machine and data directory. */
