@@ -946,7 +946,11 @@ export const plantedBugs: readonly PlantedBug[] = [
     seconds: 60,
     managed: true,
     patches: [
-      { file: "src/bootstrap/managed/supervision.ts", find: "[...absent, ...former]", replace: "absent" },
+      {
+        file: "src/bootstrap/managed/supervision.ts",
+        find: "[...absent, ...former.map((one) => ({ ...one, isFormer: true }))]",
+        replace: "absent",
+      },
     ],
   },
 ];
