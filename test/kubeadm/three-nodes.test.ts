@@ -123,6 +123,7 @@ async function configureAndReplaceNode({ nodes: [first, , third], workload }: Cl
   await reset(third);
   await first.run(`kubectl delete node ${third.name}`);
   await join(third, first);
+  await first.run("kubectl wait --for=condition=Ready --timeout=5m node --all");
   await workload.verify();
   expect(await storesOf(third)).toEqual(["Keelson"]);
 }
