@@ -18,7 +18,8 @@ test("the migration page works as documented", async () => {
   const blocks = new Map(markedBlocks(page).map(({ mark, text }) => [mark, text]));
   expect(blocks.size).toBe(pageText(page).match(/```sh/g)!.length);
   // `runbooks.test.ts` runs these.
-  for (const mark of ["runbook: restore", "runbook: roll back"]) blocks.delete(mark);
+  for (const mark of ["runbook: restore", "runbook: roll back", "runbook: roll back to the newest data"])
+    blocks.delete(mark);
   const { folder, data, snapshot, expected } = etcdFixture("3.6.16/plain");
   symlinkSync(data, join(folder, "etcd-data"));
   symlinkSync((await ensureEtcd()).etcdutl, join(folder, "etcdutl"));
