@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { shellQuoted } from "../../src/base/text/shell-words";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../tools/grpc-client";
+import { manualBlock } from "../tools/manual";
 import { keelsonCommand, scratchDir, type Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -114,6 +115,12 @@ test("a copy whose database is ahead of its log does not start, and the printed 
   expect(kvs).toEqual(original.kvs);
   expect(header.revision).toBeGreaterThan(revision + 900_000_000n);
   expect(header.clusterId).not.toBe(original.header.clusterId);
+
+  const documented = manualBlock("restore a copied directory")
+    .replace("keelson", program.join(" "))
+    .replace("COPY", shellQuoted(dataDir));
+  expect(await run(["sh", "-c", documented], folder)).toMatchObject({ code: 0 });
+  expect((await read(await start(join(folder, "restored")))).kvs).toEqual(original.kvs);
 
   // The members of a new cluster are restored separately, and must arrive at the same ID.
   const ids = [];

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
+import { manualBlock } from "../../tools/manual";
 import { ensureReleased } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
 import {
@@ -116,6 +117,19 @@ variation(
     expect(await machine.run("cat /etc/keelson/keelson.env")).toContain("=/srv/apply.yaml");
   },
 );
+
+variation("the manual's commands let the service read a key in Certbot's layout", async (machine) => {
+  await start(machine, "keelson");
+  await succeeds(machine, forced);
+  await machine.run(`mkdir -p /etc/letsencrypt/{live,archive}/NAME; cd /etc/letsencrypt; chmod 700 live archive
+    echo key | install -m 600 /dev/stdin archive/NAME/privkey1.pem
+    ln -s ../../archive/NAME/privkey1.pem live/NAME/privkey.pem`);
+  const read =
+    "setpriv --reuid=keelson --regid=keelson --clear-groups cat /etc/letsencrypt/live/NAME/privkey.pem";
+  await machine.run(`! ${read}`);
+  await machine.run(manualBlock("access to Certbot's key"));
+  expect(await machine.run(read)).toBe("key\n");
+});
 
 variation(
   "the status names a copy that cannot be updated, until the next run takes its original",
