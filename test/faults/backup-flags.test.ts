@@ -100,7 +100,7 @@ test("one member's flags do not undo backup schedule off", async () => {
   cluster = await startCluster({ size: 3, firstStart: () => ({ flags: flagsFor("first") }) });
   const [first, second] = members();
   await until("the schedule is set", async () => (await storedAt(first)).schedule !== undefined);
-  expect((await commandOn(first, "backup schedule off")).code).toBe(0);
+  expect((await commandOn(first, "backup schedule off --yes")).code).toBe(0);
   await restart(second, ...flagsFor("second"));
   await untilWarned("2 voting members (m1, m3)");
   expect((await storedAt(first)).schedule).toBeUndefined();
