@@ -29,7 +29,7 @@ interface Cluster {
 /** Starts step 2 on a follower, and waits for its prompt. */
 async function startCopy({ nodes }: Cluster): Promise<{ node: Node; copy: Command }> {
   const metrics = await Promise.all(nodes.map((node) => node.run("curl -sf http://127.0.0.1:2381/metrics")));
-  const [leader] = nodes.filter((_, at) => metrics[at]!.includes("\netcd_server_is_leader 1"));
+  const leader = nodes.find((_, at) => metrics[at]!.includes("\netcd_server_is_leader 1"));
   expect(await refusalOf("kubeadm: copy", leader!)).toContain("a node whose etcd is a follower");
   const node = nodes.findLast((node) => node !== leader)!;
   logStep(`kubeadm: copy, on ${node.name}`);

@@ -70,15 +70,14 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
       : (cluster?.id ?? idleLog?.clusterId) === member.clusterId);
   const storedUrls = stored.flatMap(({ peerUrls }) => peerUrls);
   const living = answersAt([...storedUrls, ...survey.announcers], survey, hasSameCluster);
-  const listedNames = [...answersAt(survey.discovered, survey, hasSameCluster).values()].map(
-    ({ name }) => name,
-  );
+  const listed = answersAt(survey.discovered, survey, hasSameCluster);
+  const listedNames = new Set(listed.values().map(({ name }) => name));
   return {
     dataOf: member.name,
     isRecognized: (isOnOwnHost && self.name === member.name) || keepsAddress,
     listsMember: listsAnyOf(living, storedUrls, survey),
     livesAt: [...living.keys()],
-    listsMovedPeers: stored.every(({ name }) => name === member.name || listedNames.includes(name)),
+    listsMovedPeers: stored.every(({ name }) => name === member.name || listedNames.has(name)),
   };
 }
 
