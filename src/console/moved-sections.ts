@@ -97,6 +97,10 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#limit-events": "events",
     "#run-under-kubeadm": "run-as-a-static-pod",
     "#migrate-a-kubeadm-cluster": "prerequisites",
+    "#2-copy-the-data": "2-copy-the-data-and-freeze-etcd",
+    "#3-cut-over": "3-switch-keelson-to-the-etcd-client-ports",
+    "#4-move-keelson-to-the-etcd-ports": "4-switch-back-to-the-default-peer-port",
+    "#roll-back-to-etcd": "roll-back",
     restore: "restore-a-kubernetes-cluster",
   },
   limits: {

@@ -14,6 +14,7 @@ export const releases = {
   "0.3.0": { commit: "a00bda2d99efb68e639b509ec8690feca6508e39", featureLevel: 5 },
   "0.4.0": { commit: "4649ff37ce6fa2b68f40b966fdffd7e0a7c1c983", featureLevel: 6 },
   "0.5.0": { commit: "fda4b5c3255ec344dd33948459daf02622d746a5", featureLevel: 7 },
+  "0.6.0": { commit: "1c96265cc9e7ebdd7acf175652d6b63d66c0d663", featureLevel: 7 },
 } as const;
 
 export type Release = keyof typeof releases;
