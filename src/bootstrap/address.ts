@@ -63,54 +63,126 @@ export async function keepAddress(
   io.managed?.unreachableAt(undefined);
 }
 
+/** What the member list and the flags say about this member's address. */
+interface Addresses {
+  /** The peer URLs in the member list. */
+  readonly known: readonly string[];
+  /** The peer URLs from the flags, if they differ from the known ones. */
+  readonly changed: readonly string[] | undefined;
+  /** The peer URLs of all other members. */
+  readonly ofOthers: readonly string[];
+  readonly isOnlyMember: boolean;
+  /** Whether another member still has one of the changed URLs. */
+  readonly isTaken: boolean;
+  /** Whether this member has released its old URLs in an exchange of addresses. */
+  readonly isInterim: boolean;
+}
+
+/** Whether a URL reaches this member. Undefined if it may, but no other member can tell yet. */
+type Reachability = Awaited<ReturnType<AddressIo["leadsHere"]>> | undefined;
+
+const notReachable = "this member is not reachable at its registered peer URLs";
+
+const updateCommand = (member: Self, urls: readonly string[]): string =>
+  `keelson ctl member update ${hexId(member.id)} --peer-urls=${urls.join()}`;
+
+/** Checks once. Resolves with false if the check must be repeated. */
 async function isSettled(
   member: Self,
   given: readonly string[] | undefined,
   io: AddressIo,
 ): Promise<boolean> {
-  const members = member.state.cluster.members();
-  const known = members.find(({ ID }) => ID === member.id)?.peerURLs;
+  const addresses = addressesOf(member, given);
   // A joining member is not in its own member list until it has applied the entry that added it.
-  if (known === undefined) return false;
-  const others = members.filter(({ ID }) => ID !== member.id);
-  const differs = given !== undefined && new Set(given).symmetricDifference(new Set(known)).size > 0;
-  const update = (urls: readonly string[]): string =>
-    `keelson ctl member update ${hexId(member.id)} --peer-urls=${urls.join()}`;
-
-  const witnesses = others.length > 0 ? io.managed : undefined;
-  const reaches = async (url: string) => {
-    const fromHere = await io.leadsHere(url);
-    return fromHere === true && witnesses !== undefined ? witnesses.isReachedAt(url) : fromHere;
-  };
-  const check = (urls: readonly string[]) => Promise.all(urls.map(reaches));
-  const isTaken = differs && others.some(({ peerURLs }) => peerURLs.some((url) => given.includes(url)));
-  const isInterim = differs && known.join() === interimUrls(given).join();
+  if (addresses === undefined) return false;
+  const { known, changed, isOnlyMember, isTaken, isInterim } = addresses;
   if (isInterim && isTaken) return false;
-  // Managed peers find a moved member by discovery, so their connections do not prove that its stored URL works.
-  const answers = isInterim ? [] : io.isDialed() && !isTaken ? [true] : await check(known);
+
+  const answers = await checkKnownUrls(addresses, io);
   if (answers.includes(true)) {
-    if (differs) {
-      const toChange = update(given);
-      const message =
-        "the peer URLs in the flags differ from those registered in the cluster; keeping the registered URLs";
-      io.report("info", message, { known, given, toChange });
-    }
+    const message =
+      "the peer URLs in the flags differ from those registered in the cluster; keeping the registered URLs";
+    if (changed !== undefined)
+      io.report("info", message, { known, given, toChange: updateCommand(member, changed) });
     return true;
   }
-  // The registered URL may work, but no other member can tell yet.
   if (answers.includes(undefined)) return false;
-  if (!differs && others.length === 0) return true;
-  const everywhereLocal = others.every(({ peerURLs }) => peerURLs.every(isLoopbackUrl));
-  const works = async (urls: readonly string[]) =>
-    (everywhereLocal || !urls.some(isLoopbackUrl)) && (await check(urls)).every((answer) => answer === true);
-  const isRegistered = (url: string) => members.some(({ peerURLs }) => peerURLs.includes(url));
-  const alternatives = isTaken ? [] : ((await witnesses?.alternatives()) ?? []);
-  const chosen = await firstThat(works, [
-    ...(differs ? [isTaken ? interimUrls(given) : given] : []),
-    ...alternatives.filter((urls) => !urls.some(isRegistered)),
-  ]);
+  if (changed === undefined && isOnlyMember) return true;
+
+  const chosen = await findWorkingUrls(addresses, io);
+  return chosen === undefined
+    ? reportUnreachable(member, addresses, answers, io)
+    : register(member, addresses, chosen, io);
+}
+
+function addressesOf(member: Self, given: readonly string[] | undefined): Addresses | undefined {
+  const members = member.state.cluster.members();
+  const known = members.find(({ ID }) => ID === member.id)?.peerURLs;
+  if (known === undefined) return undefined;
+  const ofOthers = members.flatMap(({ ID, peerURLs }) => (ID === member.id ? [] : peerURLs));
+  const differs = given !== undefined && new Set(given).symmetricDifference(new Set(known)).size > 0;
+  return {
+    known,
+    changed: differs ? given : undefined,
+    ofOthers,
+    isOnlyMember: members.length === 1,
+    isTaken: differs && given.some((url) => ofOthers.includes(url)),
+    isInterim: differs && known.join() === interimUrls(given).join(),
+  };
+}
+
+/** The other members of a managed cluster, which must confirm a URL. */
+function witnessesOf({ isOnlyMember }: Addresses, io: AddressIo): ManagedAddressIo | undefined {
+  return isOnlyMember ? undefined : io.managed;
+}
+
+function checkUrls(urls: readonly string[], addresses: Addresses, io: AddressIo): Promise<Reachability[]> {
+  const witnesses = witnessesOf(addresses, io);
+  return Promise.all(
+    urls.map(async (url) => {
+      const fromHere = await io.leadsHere(url);
+      return fromHere === true && witnesses !== undefined ? witnesses.isReachedAt(url) : fromHere;
+    }),
+  );
+}
+
+async function checkKnownUrls(addresses: Addresses, io: AddressIo): Promise<Reachability[]> {
+  // Interim URLs work, but must not stay.
+  if (addresses.isInterim) return [];
+  // After an exchange, peers find this member by discovery, so their connections do not prove that its known URL works.
+  if (io.isDialed() && !addresses.isTaken) return [true];
+  return checkUrls(addresses.known, addresses, io);
+}
+
+/** The peer URLs that this member could register, best first. */
+async function candidatesOf(addresses: Addresses, io: AddressIo): Promise<(readonly string[])[]> {
+  const { known, changed, ofOthers, isTaken } = addresses;
+  const fromFlags = changed === undefined ? [] : [changed];
+  if (isTaken) return fromFlags.map(interimUrls);
+  const isRegistered = (url: string) => known.includes(url) || ofOthers.includes(url);
+  const alternatives = (await witnessesOf(addresses, io)?.alternatives()) ?? [];
+  return [...fromFlags, ...alternatives.filter((urls) => !urls.some(isRegistered))];
+}
+
+async function findWorkingUrls(addresses: Addresses, io: AddressIo): Promise<readonly string[] | undefined> {
+  const isOnOneMachine = addresses.ofOthers.every(isLoopbackUrl);
+  for (const urls of await candidatesOf(addresses, io)) {
+    if (!isOnOneMachine && urls.some(isLoopbackUrl)) continue;
+    if ((await checkUrls(urls, addresses, io)).every((answer) => answer === true)) return urls;
+  }
+  return undefined;
+}
+
+/** Returns false if the check must be repeated. */
+function reportUnreachable(
+  member: Self,
+  addresses: Addresses,
+  answers: readonly Reachability[],
+  io: AddressIo,
+): boolean {
+  const { known } = addresses;
   const rejection = answers.find((answer) => typeof answer === "object");
-  if (chosen === undefined && rejection !== undefined) {
+  if (rejection !== undefined) {
     io.report("warn", "a peer certificate is rejected at this member's peer URL", {
       known,
       error: rejection.tlsProblem,
@@ -118,18 +190,26 @@ async function isSettled(
     });
     return true;
   }
-  const message = "this member is not reachable at its registered peer URLs";
-  if (chosen === undefined) {
-    io.report("warn", message, { known, toChange: update(io.ownUrls()) });
-    witnesses?.unreachableAt(known[0]);
-    // The others may be down, or their DNS may not have the new address yet.
-    return witnesses === undefined;
-  }
-  const wanted = isTaken ? given : chosen;
+  io.report("warn", notReachable, { known, toChange: updateCommand(member, io.ownUrls()) });
+  const witnesses = witnessesOf(addresses, io);
+  witnesses?.unreachableAt(known[0]);
+  // The others may be down, or their DNS may not have the new address yet.
+  return witnesses === undefined;
+}
+
+/** Resolves with false if the check must be repeated. */
+async function register(
+  member: Self,
+  { known, changed, isOnlyMember, isTaken }: Addresses,
+  chosen: readonly string[],
+  io: AddressIo,
+): Promise<boolean> {
+  const wanted = isTaken ? changed! : chosen;
+  const toChange = updateCommand(member, wanted);
   // No peer connects to the only member, so it cannot know whether the recorded URLs still work from other machines.
   // A managed member must be able to reach itself at its peer URL.
-  if (others.length === 0 && io.managed === undefined) {
-    io.report("warn", message, { known, toChange: update(wanted) });
+  if (isOnlyMember && io.managed === undefined) {
+    io.report("warn", notReachable, { known, toChange });
     return true;
   }
   try {
@@ -138,14 +218,8 @@ async function isSettled(
     return !isTaken;
   } catch (error) {
     if (member.stopping || member.view.isRemoved) return true;
-    const reason = messageOf(error);
     const fix = "This requires a quorum. If all members have moved, list their new addresses in --peers.";
-    io.report("warn", message, { known, reason, toChange: update(wanted), fix });
+    io.report("warn", notReachable, { known, reason: messageOf(error), toChange, fix });
     return !(error instanceof StoreError && error.code === GrpcCode.unavailable);
   }
-}
-
-async function firstThat<Item>(test: (item: Item) => Promise<boolean>, items: readonly Item[]) {
-  for (const item of items) if (await test(item)) return item;
-  return undefined;
 }
