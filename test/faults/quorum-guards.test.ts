@@ -1,9 +1,15 @@
 /** An operator's command must neither split a managed cluster nor take its quorum. */
 import { afterEach, expect, test } from "bun:test";
 import { put } from "../tools/backups";
-import type { ClusterMember } from "../tools/cluster";
+import { type ClusterMember, listed } from "../tools/cluster";
 import { isFullLevel } from "../tools/level";
-import { type ManagedCluster, readiness, startManagedCluster, waitsWith } from "../tools/managed-cluster";
+import {
+  type ManagedCluster,
+  newManagedCluster,
+  readiness,
+  startManagedCluster,
+  waitsWith,
+} from "../tools/managed-cluster";
 import {
   commandOn,
   expectRefusedAfterLoss,
@@ -12,6 +18,7 @@ import {
   untilSafeToStop,
 } from "../tools/member-guard";
 import { until } from "../tools/until";
+import { SmallDisk } from "./disks";
 
 let cluster: ManagedCluster;
 afterEach(() => cluster.kill());
@@ -57,3 +64,28 @@ test.each(removals.slice(0, isFullLevel ? undefined : 1))(
     await expectRefusedAfterLoss(cluster, removal);
   },
 );
+
+test("a follower with a full disk cannot take the place of one with space", async () => {
+  cluster = await newManagedCluster({ size: 3 });
+  const [leader, full] = cluster.members as [ClusterMember, ClusterMember];
+  const disk = SmallDisk.mount(full.dataDir, 256);
+  try {
+    await Promise.all(cluster.members.map((member) => cluster.launch(member)));
+    await cluster.voters();
+    await makeLeader(cluster, leader);
+    // This is enough to sync the guard's entries, but less than clients' writes require.
+    disk.fill(4 * 1024 ** 2);
+    await until("m2 has measured its disk", async () =>
+      (await commandOn(leader, "status --safe-to-stop m3")).output.includes("m2 has a full disk"),
+    );
+    await untilSafeToStop(leader, "m2");
+    for (const { command, code, refusal, settleMs = 0 } of removals) {
+      await Bun.sleep(settleMs);
+      expect(await commandOn(leader, command)).toEqual({ code, output: expect.stringContaining(refusal) });
+    }
+    expect(await listed(leader)).toHaveLength(3);
+    await put(leader.clientUrl, "key", "m1 and m3 have space");
+  } finally {
+    disk.unmount();
+  }
+});

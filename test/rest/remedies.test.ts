@@ -49,6 +49,10 @@ async function fillQuota(): Promise<void> {
     });
 }
 
+function fillDisk(at: number): void {
+  Object.defineProperty(memberAt(at).space, "isShort", { value: true });
+}
+
 function damage(at: number): void {
   memberAt(at).health.damage.note(new DatabaseDamagedError("a checksum does not match"));
 }
@@ -144,11 +148,14 @@ const rows: readonly Row[] = [
   {
     state: "all disks are almost full",
     sections: ["KeelsonDiskAlmostFull"],
-    cause() {
-      for (const { server } of members)
-        Object.defineProperty(server.member.space, "isShort", { value: true });
-    },
+    cause: () => [0, 1, 2].map(fillDisk),
     remedy: rollingRestart,
+  },
+  {
+    state: "one disk is almost full",
+    sections: ["KeelsonDiskAlmostFull"],
+    cause: () => fillDisk(2),
+    remedy: replacement,
   },
   {
     state: "a member is down",

@@ -27,6 +27,8 @@ const EvidenceShape = Type.Object({
   isFenced: Type.Optional(Type.Boolean()),
   isDamaged: Type.Optional(Type.Boolean()),
   hasLostData: Type.Optional(Type.Boolean()),
+  /** Release 0.6.0 reports this only in its status. */
+  isDiskFull: Type.Optional(Type.Boolean()),
   stall: Type.Optional(Type.Object({ cause: Type.String() })),
 });
 export type Evidence = Readonly<Static<typeof EvidenceShape>>;
@@ -55,6 +57,8 @@ export interface Roll {
   /** If false, nothing can be spared, and the reports only explain why. */
   readonly isCommitted: boolean;
   readonly members: readonly Witness[];
+  /** The members that are not learners. */
+  readonly voters: readonly Witness[];
 }
 
 /** Why `staying` would be no quorum of `total` voters, by default of themselves. Undefined if they would be one. */
@@ -101,6 +105,16 @@ export function obstacleOf(
   return `has no connection to ${cut[0]!.name}`;
 }
 
+/**
+ * A voter with a full disk may still sync the guard's entry, but clients can write only while a majority has space
+ * (`space/shortage.ts`). So it counts only if they cannot write anyway: a restart or a replacement may then be the remedy.
+ */
+export function spaceObstacleOf(voter: Witness, voters: readonly Witness[], mark: Mark): string | undefined {
+  const isFull = ({ report }: Witness) => report?.isDiskFull === true;
+  const withSpace = voters.filter((one) => !isFull(one) && syncObstacle(one.report, mark) === undefined);
+  return isFull(voter) && isMajority(withSpace.length, voters.length) ? "has a full disk" : undefined;
+}
+
 export function quorumCheckOf(roll: Roll | undefined): QuorumCheck {
   return (records, total = records.length) => {
     if (!isMajority(records.length, total)) return "too few voting members would remain";
@@ -109,7 +123,9 @@ export function quorumCheckOf(roll: Roll | undefined): QuorumCheck {
       (record) => roll.members.find(({ id }) => id === hex16(record.ID)) ?? witnessOf(record, undefined),
     );
     const obstacles = staying.flatMap((voter) => {
-      const obstacle = obstacleOf(voter, staying, roll.mark, majorityOf(total));
+      const obstacle =
+        obstacleOf(voter, staying, roll.mark, majorityOf(total)) ??
+        spaceObstacleOf(voter, roll.voters, roll.mark);
       return obstacle === undefined ? [] : `${voter.name} ${obstacle}`;
     });
     if (!isMajority(staying.length - obstacles.length, total)) return obstacles.sort().join(", ");
@@ -133,6 +149,7 @@ interface GuardParts extends Uses<"self" | "raft" | "state" | "calls" | "peers" 
   readonly fence: { readonly reason: string | undefined };
   readonly member: FromMember<"pause" | "propose"> & {
     readonly health: { readonly damage: { readonly current: string | undefined } };
+    readonly space: { readonly isShort: boolean };
     readonly storage: {
       readonly restartFiles: { readonly hasLostData: boolean; recheckData(): Promise<void> };
     };
@@ -191,7 +208,9 @@ export class QuorumGuard {
           return witnessOf(record, report);
       }
     };
-    return { mark, isCommitted, members: await Promise.all(members.map(ask)) };
+    const witnesses = await Promise.all(members.map(ask));
+    const voters = witnesses.filter((_, at) => !members[at]!.isLearner);
+    return { mark, isCommitted, members: witnesses, voters };
   }
 
   async #evidenceOf(id: MemberId, others: string[]): Promise<Evidence | undefined> {
@@ -225,6 +244,7 @@ export class QuorumGuard {
       isFenced: fence.reason !== undefined,
       hasLostData: restartFiles.hasLostData,
       ...(member.health.damage.current !== undefined && { isDamaged: true }),
+      ...(member.space.isShort && { isDiskFull: true }),
       ...(isChecked !== true && { stall: { cause: "disk timeout" } }),
     };
   }

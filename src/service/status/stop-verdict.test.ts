@@ -52,6 +52,7 @@ test.each([
   [{ alarms: [{ type: "corrupt", member: "m2" }] }, "m2 has an active CORRUPT alarm"],
   [{ stall: { cause: "log-sync", seconds: 6 } }, "m2 has stalled writes (log-sync)"],
   [{ hasLostData: true }, "m2 has lost its data files"],
+  [{ isDiskFull: true }, "m2 has a full disk"],
   [{ term: 3 }, "m2 is not following the current leader"],
   [{ roundTripsMs: { m1: 1 } }, "m2 has no connection to m3"],
 ])("not safe if another voter reports %j", (change, reason) => {
@@ -66,14 +67,12 @@ test.each([
   expect(verdictOf(3, change, "m2").answer).toBe(couldRestart ? "safe" : "unsafe");
 });
 
-test.each([
-  { alarms: [{ type: "nospace", member: "m2" }] },
-  { isDiskFull: true },
-  { diskFreeBytes: 1_000 },
-  { applied: 99 },
-])("a voter that has synced the guard's entry counts although it reports %j", (change) => {
-  expect(verdictOf(3, change).answer).toBe("safe");
-});
+test.each([{ alarms: [{ type: "nospace", member: "m2" }] }, { diskFreeBytes: 1_000 }, { applied: 99 }])(
+  "a voter that has synced the guard's entry counts although it reports %j",
+  (change) => {
+    expect(verdictOf(3, change).answer).toBe("safe");
+  },
+);
 
 test("a faulty voter counts only if the stopped member is not intact either", () => {
   const damaged = { isDamaged: true };
@@ -84,7 +83,19 @@ test("a faulty voter counts only if the stopped member is not intact either", ()
   expect(verdictOf(3, null, "m1", damaged).answer).toBe("unsafe");
 });
 
-test("the answer is unknown only if the quorum depends on an unconfirmed voter", () => {
+test("a voter with a full disk counts if the cluster is already read-only", () => {
+  const full = { isDiskFull: true };
+  expect(verdictOf(3, full, "m1", full).answer).toBe("safe");
+});
+
+test("the answer is unknown if the member itself has not confirmed that it could restart", () => {
+  expect(verdictOf(5, { isUnconfirmed: true }, "m2")).toMatchObject({
+    answer: "unknown",
+    message: expect.stringContaining("m2 has not confirmed"),
+  });
+});
+
+test("another unconfirmed voter makes the answer unknown only if the quorum depends on it", () => {
   expect([3, 5].map((size) => verdictOf(size, { isUnconfirmed: true }).answer)).toEqual(["unknown", "safe"]);
 });
 

@@ -3,13 +3,19 @@
  *
  * 1. A fenced member does not vote, so it can always be stopped.
  * 2. A member must not be stopped if it could not restart with the data that it still has.
- * 3. The other voters must be a quorum by the quorum guard's evidence. An alarm or a full disk is no obstacle, because
+ * 3. The other voters must be a quorum by the quorum guard's evidence. A NOSPACE alarm is no obstacle, because
  *    such a member votes and syncs, and a restart may be the remedy.
  * 4. A faulty voter cannot take the place of an intact one, as in `MemberRemove`.
  */
 import { majorityOf } from "../../base/domain/majority";
 import { plural } from "../../base/text/format";
-import { type Evidence, type Mark, obstacleOf, type Witness } from "../../member/membership/quorum-guard";
+import {
+  type Evidence,
+  type Mark,
+  obstacleOf,
+  spaceObstacleOf,
+  type Witness,
+} from "../../member/membership/quorum-guard";
 import { outcomeOf } from "./conditions/list";
 import { receivedConditions } from "./conditions/reported";
 import { hasDisputedData } from "./member-state";
@@ -109,25 +115,30 @@ export function judgeStop(
   const others = voters.filter(({ id }) => id !== stopped.id);
   const judged = others.map((voter) => ({
     ...voter,
-    finding: findingOf(voter, obstacleOf(voter, others, mark, quorum)),
+    finding: findingOf(
+      voter,
+      obstacleOf(voter, others, mark, quorum) ?? spaceObstacleOf(voter, voters, mark),
+    ),
   }));
 
-  const ownKind = findingOf(stopped, obstacleOf(stopped, [], mark))?.kind;
+  const own = findingOf(stopped, obstacleOf(stopped, [], mark));
+  const ownKind = own?.kind;
   const isIntactVoter = others.length < voters.length && ownKind !== "absent" && ownKind !== "faulty";
   const countedKinds = isIntactVoter ? [] : ["faulty", "unconfirmed"];
   const counted = judged.filter(({ finding }) => !finding || countedKinds.includes(finding.kind));
   const inDoubt = judged.filter((voter) => voter.finding?.kind === "unconfirmed" && !counted.includes(voter));
   const hasDataToLose = report !== undefined && report.isFenced !== true && report.hasLostData !== true;
   const restartProblem = hasDataToLose ? restartProblemOf(report) : undefined;
+  const ownProblem = restartProblem ?? (own?.kind === "unconfirmed" ? own.text : undefined);
 
   const answerOf = (): StopVerdict["answer"] => {
     if (report?.isFenced === true) return "safe";
     if (restartProblem !== undefined || counted.length + inDoubt.length < quorum) return "unsafe";
-    return counted.length < quorum ? "unknown" : "safe";
+    return counted.length < quorum || ownKind === "unconfirmed" ? "unknown" : "safe";
   };
   const state = counted.some(({ finding }) => finding !== undefined) ? "in sync" : "healthy";
   const reasons = [
-    ...(restartProblem === undefined ? [] : [`${name} ${restartProblem}`]),
+    ...(ownProblem === undefined ? [] : [`${name} ${ownProblem}`]),
     ...judged.flatMap((voter) => (voter.finding ? `${voter.name} ${voter.finding.text}` : [])),
     `${counted.length} of ${plural(voters.length, "voting member")} would remain ${state} (quorum is ${quorum})`,
   ];
