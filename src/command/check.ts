@@ -1,6 +1,4 @@
 /** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
-import { existsSync } from "node:fs";
-import { dirname } from "node:path";
 import { isDeletedMount } from "../base/files/file-mount";
 import { attempt } from "../base/attempt";
 import { downgradeProblem, refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
@@ -19,7 +17,8 @@ import { readSecretFile } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
 import { sharedCaWarning } from "../transport/tls/own-problems";
 import { TlsFiles } from "../transport/tls/tls-files";
-import { type FlagName, logStreams } from "../config/flags";
+import type { FlagName } from "../config/flags";
+import { logDirectoryProblem } from "../config/log-directories";
 import { readTokenFile } from "./token-file";
 
 type Check = Extract<ParsedCommand, { kind: "check" }>;
@@ -75,17 +74,10 @@ export function startProblemsOf(options: ServerOptions, environment: Environment
 
 /** Checks the files that the settings refer to. */
 function checkFiles(options: ServerOptions, environment: Environment): Problems {
-  const { adminTokenFile, logOutputs, logRotation, settingOrigins } = options;
+  const { adminTokenFile, settingOrigins } = options;
   const shownAs = (name: FlagName): string => settingOrigins[name] ?? `--${name}`;
-  // With log rotation, the server creates the missing folder itself.
-  const files = logRotation === undefined ? logOutputs.filter((output) => !logStreams.has(output)) : [];
-  const homeless = files.find((file) => !existsSync(dirname(file)));
-  if (homeless !== undefined) {
-    return {
-      problem: `${shownAs("log-outputs")}: directory ${dirname(homeless)} does not exist`,
-      warnings: [],
-    };
-  }
+  const logProblem = logDirectoryProblem(options);
+  if (logProblem !== undefined) return { problem: logProblem, warnings: [] };
   const warnings: string[] = [];
   const warn = (warning: string): void => void warnings.push(warning);
   try {

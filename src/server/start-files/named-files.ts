@@ -6,7 +6,7 @@ import type { Environment } from "../../config/parse";
 import type { ServerOptions, TlsSettings } from "../../config/server-options";
 import type { JwtOptions } from "../../service/auth/jwt";
 import type { Setup } from "../../service/setup/setup";
-import { tlsPathsOf } from "../../transport/tls/tls-files";
+import { type CertificateExpiry, tlsPathsOf } from "../../transport/tls/tls-files";
 
 const given = (...paths: (string | undefined)[]): string[] => paths.filter((path) => path !== undefined);
 const keyFile = (source: MasterKeySource | undefined) => (source?.kind === "file" ? [source.value] : []);
@@ -61,6 +61,8 @@ export interface Findings {
   hasUnreadKey?: boolean;
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
+  /** It is trusted if this member's own peer CA file has its CA. */
+  peerCertificate?: { readonly expiries: readonly CertificateExpiry[]; readonly isTrusted: boolean };
   setup?: Setup | undefined;
   /** Whether the last read error was temporary, such as EMFILE. */
   isTemporary?: boolean;

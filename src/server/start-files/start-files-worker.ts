@@ -7,6 +7,7 @@ import { fingerprintOf, isBesideData } from "../../base/files/outside-files";
 import { readSmallFile } from "../../base/files/secret-file";
 import { silentLogger } from "../../base/log";
 import { serveJobs } from "../../base/worker-thread";
+import { logDirectoryProblem } from "../../config/log-directories";
 import { parseCommandLine } from "../../config/parse";
 import { Jwt, readJwtOptions } from "../../service/auth/jwt";
 import { unknownPassword } from "../../service/setup/setup";
@@ -53,6 +54,8 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
     const parsed = parseCommandLine(running.configFile!.argv, environment);
     if (parsed.kind === "refused") throw new Error(parsed.line.replace(/^keelson: /, ""));
     if (parsed.kind === "server") options = parsed.options;
+    const logProblem = logDirectoryProblem(options);
+    if (logProblem !== undefined) throw new Error(logProblem);
   });
   const { key, oldKey } = (found.keySources = options.encryption);
   for (const [kind, source] of [
@@ -68,7 +71,10 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
     found.secretIds = proofs.map((secret) => secret.prove("dialer", new Uint8Array(0)).toHex());
   });
   read("client TLS files", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
-  read("peer TLS files", () => new TlsFiles(options.peerTls!, silentLogger, "peer"));
+  read("peer TLS files", () => {
+    const { expiries, isTrustSuspect } = new TlsFiles(options.peerTls!, silentLogger, "peer").current();
+    found.peerCertificate = { expiries, isTrusted: !isTrustSuspect };
+  });
   read("admin token file", (path) => {
     found.adminToken = tokenOf(readSmallFile(path));
     found.tokenMount = mountSourceOf(path);

@@ -1,9 +1,11 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
+import { systemClock } from "../../base/system";
 import { parseCommandLine } from "../../config/parse";
 import type { Member } from "../../member/member";
+import { TestCa } from "../../transport/tls/test-support";
 import { StartFiles } from "./start-files";
 
 const member = {
@@ -69,4 +71,50 @@ test("a stop check asks the key source that the configuration file names now, an
   expect(await problemWith(`encryption-kms-endpoint: unix://${directory}/none`)).toContain(
     "socket not found",
   );
+});
+
+function startFilesOf(...flags: string[]): StartFiles {
+  const parsed = parseCommandLine(flags, {});
+  if (parsed.kind !== "server") throw new Error(JSON.stringify(parsed));
+  return new StartFiles(parsed.options);
+}
+
+test("a connected member could not rejoin once its peer certificate has expired, or has another CA", async () => {
+  const directory = scratchDir("start-files");
+  const ca = new TestCa(directory);
+  const { certFile, keyFile } = ca.issue("peer");
+  const flags = [
+    `--peer-cert-file=${certFile}`,
+    `--peer-key-file=${keyFile}`,
+    `--peer-trusted-ca-file=${ca.caFile}`,
+  ];
+  const problemOf = async (files: StartFiles, isConnected = true) => {
+    const cluster = { members: () => [{ ID: 2n, peerURLs: ["https://m2:2380"] }] };
+    const self = {
+      storage: member.storage,
+      state: { cluster },
+      newestLevelOf: () => (isConnected ? 7 : undefined),
+    };
+    return (await files.check(self as unknown as Member))?.forRoot?.text;
+  };
+  const files = startFilesOf(...flags);
+  expect(await problemOf(files)).toBeUndefined();
+  {
+    using _ = spyOn(systemClock, "wallMs").mockReturnValue(Date.now() + 400 * 86_400_000);
+    expect(await problemOf(files)).toContain(`${certFile} has expired`);
+    expect(await problemOf(files, false)).toBeUndefined();
+  }
+  new TestCa(directory, "other").issue("peer");
+  expect(await problemOf(files)).toContain("lacks its CA");
+  expect(await problemOf(startFilesOf(...flags))).toBeUndefined();
+});
+
+test("a configuration file with a log file in a missing directory would not start", async () => {
+  const directory = scratchDir("start-files");
+  const path = join(directory, "keelson.yaml");
+  writeFileSync(path, `log-outputs: [${directory}/keelson.log]`);
+  const files = startFilesOf(`--config-file=${path}`);
+  expect(await files.check(member)).toBeUndefined();
+  writeFileSync(path, `log-outputs: [${directory}/missing/keelson.log]`);
+  expect((await files.check(member))?.forRoot?.text).toContain(`${directory}/missing does not exist`);
 });

@@ -37,6 +37,8 @@ export class StartFiles {
   #found: Findings | undefined;
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
+  /** Members need not trust their own CA, so only the loss of that trust is a sign of a mistake. */
+  #wasPeerCertificateTrusted: boolean | undefined;
   #probe: MasterKeyProbe | undefined;
   /** Replaced only when the configuration file names other sources. */
   #keySources: ServerOptions["encryption"];
@@ -115,13 +117,14 @@ export class StartFiles {
     this.#found = await this.#thread.run<Findings>({ ...job, only: this.only, mounts: this.#mounts });
     this.onRead?.(this.#found);
     this.#runningSecretIds ??= this.#found.secretIds;
+    this.#wasPeerCertificateTrusted ??= this.#found.peerCertificate?.isTrusted;
     if (Bun.deepEquals(this.#found.keySources, this.#keySources)) return;
     this.#keySources = this.#found.keySources!;
     this.#probe?.forgetSuccess();
   }
 
   #judge(
-    { problems, masterKeyIds, hasUnreadKey, secretIds, deleted }: Findings,
+    { problems, masterKeyIds, hasUnreadKey, secretIds, peerCertificate, deleted }: Findings,
     member: Member,
   ): Condition | undefined {
     for (const [kind, problem] of problems)
@@ -147,6 +150,9 @@ export class StartFiles {
         "Restore the secret. To rotate it, first add the new one as a second line, and restart all members after each step.",
       );
     }
+    const rejection = this.#peerRejection(peerCertificate, member);
+    if (rejection !== undefined)
+      return failure("The other members would reject the peer certificate after a restart", rejection, fix);
     if (deleted !== undefined) {
       const text = `The host has deleted or replaced the ${deleted}, but this member sees the old version.`;
       return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
@@ -159,6 +165,21 @@ export class StartFiles {
       ...failure("The old master key file is unusable, but no longer required", problem, remedy),
       advisory: true,
     };
+  }
+
+  /** Open connections outlive a certificate, so its member seems healthy until it restarts. */
+  #peerRejection(certificate: Findings["peerCertificate"], member: Member): string | undefined {
+    if (certificate === undefined) return undefined;
+    // A member without such connections has nothing to lose, and a restart with other flags may be its remedy.
+    const hasTlsConnection = member.state.cluster
+      .members()
+      .filter(({ ID }) => ID !== member.id && member.newestLevelOf(ID) !== undefined)
+      .some(({ peerURLs }) => peerURLs.some((url) => url.startsWith("https:")));
+    if (!hasTlsConnection) return undefined;
+    const expired = certificate.expiries.find(({ atMs }) => atMs < systemClock.wallMs());
+    if (expired !== undefined) return `${expired.file} has expired`;
+    const hasLostTrust = this.#wasPeerCertificateTrusted === true && !certificate.isTrusted;
+    return hasLostTrust ? "the file of --peer-trusted-ca-file lacks its CA, or is truncated" : undefined;
   }
 }
 
