@@ -97,7 +97,7 @@ export function refuseOtherData(places: DataPlaces & RestoredMember, disk: Disk)
   if (hasDatabase(dataDirectory, disk)) {
     throw new Error(
       `${dataDirectory} contains a member's database, but its Raft log is not in ` +
-        `${walDirectory ?? join(dataDirectory, "log")}; start it with its previous --wal-dir. ` +
+        `${walDirectory ?? join(dataDirectory, "log")}; start it with its previous --wal-dir, or move the log's files there. ` +
         lostLogAdvice(places),
     );
   }

@@ -338,7 +338,7 @@ export class ManagedNode {
     if (volume.hasDatabase() && (member === undefined || member.walDirectory !== walDirectory)) {
       const message =
         `${dataDirectory} contains a database, but its Raft log is not in ${volume.logDirectory}; start ` +
-        `the member with its previous --wal-dir, or empty the data directory. ${advice()}`;
+        `the member with its previous --wal-dir, move the log's files there, or empty the data directory. ${advice()}`;
       return { reason: "configuration", message };
     }
     const waiting = await this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");

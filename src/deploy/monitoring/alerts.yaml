@@ -115,7 +115,8 @@ groups:
 
   - name: keelson-storage
     rules:
-      # Every write waits for an fsync, which should take less than 10 ms. --wal-dir puts the log on a dedicated disk.
+      # Every write waits for an fsync, which should take less than 10 ms. --wal-dir puts the log on a dedicated disk;
+      # stop the member and move the log's files there first.
       - alert: KeelsonSlowDisk
         expr: |
           histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*keelson.*"}[5m])) > 0.1
