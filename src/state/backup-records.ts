@@ -30,6 +30,8 @@ const StoredScheduleShape = Type.Object({
    * schedule.
    */
   flags: optional(Type.String()),
+  /** Further flags that must not overwrite it: they have matched it, or it was edited while they waited for other voters. */
+  otherFlags: optional(Type.Array(Type.String())),
   /** By member id: the directory and machine where it last started with `--backup-schedule off`, or "" if without. */
   offDirectories: optional(Type.Record(Type.String(), Type.String())),
   /** Set if that flag has removed the schedule, although it may only have been forgotten. */
@@ -44,8 +46,9 @@ const StoredScheduleShape = Type.Object({
   recipientChanges: optional(Type.Number()),
   /** When `recipients` was last set, at the latest. Absent before release 0.6.0. */
   recipientsAtMs: optional(Type.Number()),
-  /** Like `flags`, for `recipients`. */
+  /** Like `flags` and `otherFlags`, for `recipients`. */
   recipientFlags: optional(Type.String()),
+  otherRecipientFlags: optional(Type.Array(Type.String())),
   /** Checksums of the lists of recipients that `--apply-file` has had, the latest first. */
   fileRecipients: optional(Type.Array(Type.Number())),
   /** Checksums of the recipients that have been removed, the latest first. */

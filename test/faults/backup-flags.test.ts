@@ -43,7 +43,7 @@ const untilWarned = (text: string) =>
   untilCondition(members()[0].clientUrl, "backup-flags", text, {}, 20_000);
 
 test("off on one member keeps the schedule, and off on all voters removes it", async () => {
-  await startBackedUp();
+  const folder = await startBackedUp();
   const [first, second, third] = members();
   await restart(third, off);
   await untilWarned("off stops backups on this member only, because 2 voting members (m1, m2)");
@@ -53,6 +53,10 @@ test("off on one member keeps the schedule, and off on all voters removes it", a
   expect((await backupStatus(first.clientUrl)).schedule).toBeDefined();
   await restart(first, off);
   await until("the schedule is removed", async () => !(await backupStatus(first.clientUrl)).schedule);
+
+  await restart(third, "--backup-schedule=daily", `--backup-to=${folder}`);
+  await untilWarned("have not replaced the schedule");
+  expect((await storedAt(first)).schedule).toBeUndefined();
 });
 
 test("a leader with off writes nothing and says so, until it can hand over to a member without the flag", async () => {
@@ -116,4 +120,56 @@ test("encryption is turned off only when all voters have --backup-recipient none
   expect(await isEncrypted()).toBe(true);
   for (const member of [second, first]) await restart(member, "--backup-recipient=none");
   await until("encryption is off", async () => !(await isEncrypted()));
+});
+
+/** A destination and a recipient, which either flags or a command can set. */
+function newSettings() {
+  const [to, { recipient }] = [join(scratchDir("backup-flags"), "backups"), generateIdentity()];
+  return {
+    flags: ["--backup-schedule=daily", `--backup-to=${to}`, `--backup-recipient=${recipient}`],
+    async setOn(member: ClusterMember) {
+      const command = `backup schedule set --when daily --to ${to} --recipient ${recipient}`;
+      expect(await commandOn(member, command)).toMatchObject({ code: 0 });
+    },
+    async isStoredAt(member: ClusterMember) {
+      const { schedule, recipients } = await storedAt(member);
+      return schedule?.to.join() === to && recipients?.join() === recipient;
+    },
+  };
+}
+
+/** The schedule's flags are decided after those of the recipients. */
+const untilIgnored = ({ name, server }: ClusterMember) =>
+  until(`${name} ignores its flags`, () => server!.log().includes("ignoring the backup flags"));
+
+test("an edit overrides flags that are waiting for a member that is down", async () => {
+  const [original, waiting, edited] = [newSettings(), newSettings(), newSettings()];
+  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: original.flags }) });
+  const [first, second, third] = members();
+  await until("the flags are stored", () => original.isStoredAt(first));
+  for (const member of [first, second]) await restart(member, ...waiting.flags);
+  await untilWarned("have not replaced the schedule");
+  await third.stop();
+  await cluster.leader();
+  await edited.setOn(first);
+  await third.start({ flags: waiting.flags });
+  await untilIgnored(third);
+  expect(await edited.isStoredAt(third)).toBe(true);
+  await untilBackedUp(first.clientUrl);
+});
+
+test("an edit survives new flags that are reverted on one member", async () => {
+  const [original, edited] = [newSettings(), newSettings()];
+  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: original.flags }) });
+  const [first, , third] = members();
+  await until("the flags are stored", () => original.isStoredAt(first));
+  await edited.setOn(third);
+  const { length } = third.server!.log();
+  await restart(third, ...edited.flags);
+  await until("both flags are recorded", () =>
+    third.server!.log().includes("backup schedule set from flags", length),
+  );
+  await restart(third, ...original.flags);
+  await untilIgnored(third);
+  expect(await edited.isStoredAt(third)).toBe(true);
 });

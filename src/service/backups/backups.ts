@@ -448,8 +448,8 @@ export class Backups {
   }
 
   #ownFlags(): BackupFlags {
-    const { text: schedule, isSuspended } = this.#scheduleFlags;
-    const { text: recipients } = this.#recipientFlags;
+    const { vote: schedule, isSuspended } = this.#scheduleFlags;
+    const { vote: recipients } = this.#recipientFlags;
     return {
       ...(schedule !== undefined && { schedule }),
       ...(recipients !== undefined && { recipients }),

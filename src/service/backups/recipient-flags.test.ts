@@ -30,6 +30,9 @@ test("only changed flags replace the recipients", async () => {
   expect(await after(undefined)).toEqual(["a"]);
   Object.assign(stored, { recipients: ["set by REST"] });
   expect(await after(["a"])).toEqual(["set by REST"]);
+  // Once all voters have had other flags, the first ones count as changed.
+  expect(await after(["set by REST"])).toEqual(["set by REST"]);
+  expect(await after(["a"])).toEqual(["a"]);
   expect(await after([])).toEqual([]);
 });
 

@@ -1,8 +1,9 @@
 /** Stores the recipients from `--backup-recipient` in the cluster, so that every leader encrypts to the same keys. */
 import { isRefusal, messageOf } from "../../base/errors";
 import { hardeningLevel } from "../../base/feature-level";
-import { type StoredSchedule, storedRecipients, storedSchedule } from "../../state/backup-records";
-import { effectOf, objectionText, objectorsOf } from "./flag-rules";
+import { type StoredSchedule, storedRecipients } from "../../state/backup-records";
+import { type Effect, effectOf, objectionText, objectorsOf } from "./flag-rules";
+import { FlagUse } from "./flag-use";
 import type { SchedulerParts } from "./scheduler";
 import { askVoters } from "./voter-flags";
 
@@ -27,6 +28,7 @@ export class RecipientFlags {
   readonly text: string | undefined;
   /** The voters that the flags are waiting for. The stored recipients remain in use meanwhile. */
   objectors: readonly string[] = [];
+  readonly #use: FlagUse | undefined;
   #isPending: boolean;
   /** Set when the feature level has stayed too low although the cluster has a quorum. */
   #hasWaited = false;
@@ -38,11 +40,17 @@ export class RecipientFlags {
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
   ) {
     this.text = wanted?.join();
+    this.#use = wanted && new FlagUse(parts.member, "recipients", wanted.join(), store);
     this.#isPending = wanted !== undefined && wanted.length > 0;
     this.settled = new Promise((settle) => {
       if (wanted === undefined) settle();
       else void this.#apply(wanted, settle).then(settle);
     });
+  }
+
+  /** What this member tells the other voters. Flags that an edit has just overridden must not complete their agreement. */
+  get vote(): string | undefined {
+    return this.#use?.isOverridden === true ? undefined : this.text;
   }
 
   /**
@@ -68,7 +76,6 @@ export class RecipientFlags {
    */
   async #apply(recipients: readonly string[], stopWaiting: () => void): Promise<void> {
     const { member, log } = this.parts;
-    const recipientFlags = recipients.join();
     let quietUntilMs: number | undefined;
     let hasObjected = false;
     for (let attempts = 0, warned = false; !member.stopping; await member.pause(retryMs)) {
@@ -85,6 +92,7 @@ export class RecipientFlags {
         }
         this.objectors = await this.#findObjectors(recipients);
         if (this.objectors.length > 0) {
+          this.#use!.noteWaiting();
           if (member.monotonicMs() < (quietUntilMs ??= member.monotonicMs() + quietAttempts * retryMs))
             continue;
           if (!hasObjected)
@@ -96,17 +104,7 @@ export class RecipientFlags {
           await member.pause(objectionRetryMs);
           continue;
         }
-        const records = member.state.namedRecords;
-        const before = storedRecipients(records);
-        if (storedSchedule(records)?.recipientFlags !== recipientFlags) {
-          await this.store({ recipients, recipientFlags });
-          const level = before.some((one) => !recipients.includes(one)) ? "warn" : "info";
-          log[level]("backup recipients set from flags for all members", { recipients, before });
-        } else if (before.join() !== recipientFlags) {
-          log.warn("ignoring --backup-recipient: the recipients were changed after the flag was applied", {
-            recipients: before,
-          });
-        }
+        await this.#storeOnce(recipients);
         this.#isPending = false;
         return;
       } catch (error) {
@@ -117,16 +115,31 @@ export class RecipientFlags {
     }
   }
 
+  #effectOf(recipients: readonly string[]): Effect {
+    const before = storedRecipients(this.parts.member.state.namedRecords);
+    if (this.#use!.isUsed || before.join() === this.text) return "none";
+    return effectOf(before[0] && before, recipients[0] && recipients);
+  }
+
   async #findObjectors(recipients: readonly string[]): Promise<string[]> {
-    const { member } = this.parts;
-    const effect = () => {
-      const stored = storedSchedule(member.state.namedRecords);
-      const before = stored?.recipients ?? [];
-      if (stored?.recipientFlags === this.text || before.join() === this.text) return "none";
-      return effectOf(before[0] && before, recipients[0] && recipients);
-    };
-    if (effect() !== "replaces") return [];
-    const voters = await askVoters(member);
-    return objectorsOf(effect(), "recipients", this.text, voters);
+    if (this.#effectOf(recipients) !== "replaces") return [];
+    const voters = await askVoters(this.parts.member);
+    return objectorsOf(this.#effectOf(recipients), "recipients", this.text, voters);
+  }
+
+  async #storeOnce(recipients: readonly string[]): Promise<void> {
+    const { member, log } = this.parts;
+    const before = storedRecipients(member.state.namedRecords);
+    const isNew = !this.#use!.isUsed;
+    if (this.#effectOf(recipients) === "none") await this.#use!.record();
+    else await this.store({ recipients, recipientFlags: this.text, otherRecipientFlags: undefined });
+    if (isNew) {
+      const level = before.some((one) => !recipients.includes(one)) ? "warn" : "info";
+      log[level]("backup recipients set from flags for all members", { recipients, before });
+    } else if (before.join() !== this.text) {
+      log.warn("ignoring --backup-recipient: the recipients were changed after the flag was applied", {
+        recipients: before,
+      });
+    }
   }
 }

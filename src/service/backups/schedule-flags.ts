@@ -10,6 +10,7 @@ import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { storedProgress, type StoredSchedule, storedSchedule } from "../../state/backup-records";
 import { effectOf, objectionText, objectorsOf } from "./flag-rules";
+import { FlagUse } from "./flag-use";
 import { HandOver } from "./hand-over";
 import { machineId, originOf } from "./origin";
 import type { SchedulerParts } from "./scheduler";
@@ -37,6 +38,8 @@ export class ScheduleFlags {
   /** The voters that the pending flags are waiting for. */
   objectors: readonly string[] = [];
   readonly #handOver: HandOver;
+  /** Undefined unless the flags name a schedule. No edit overrides a pending `off`. */
+  readonly #use: FlagUse | undefined;
   /** Until it has caught up, the member may see earlier states of the record. */
   #hasCaughtUp = false;
   #wasApplied = false;
@@ -50,6 +53,12 @@ export class ScheduleFlags {
   ) {
     this.text = JSON.stringify(wanted);
     this.#handOver = new HandOver(parts.member, parts.log);
+    this.#use = this.#schedule && new FlagUse(parts.member, "schedule", this.text, store);
+  }
+
+  /** What this member tells the other voters. Flags that an edit has just overridden must not complete their agreement. */
+  get vote(): string | undefined {
+    return this.#use?.isOverridden === true ? undefined : this.text;
   }
 
   /** Why this member must not write to a destination, or delete from it. Undefined if it may. */
@@ -126,10 +135,17 @@ export class ScheduleFlags {
         await this.#apply(site);
       }
     }
+    if (this.#use !== undefined) await this.#recordUse(this.#use);
     this.objectors = [];
     if (!this.#wasApplied) this.#warnIfOverridden();
     this.#wasApplied = true;
     if (this.#schedule === undefined && !this.#isSiteRecorded) await this.#recordSite(site);
+  }
+
+  async #recordUse(use: FlagUse): Promise<void> {
+    const isNew = !use.isUsed;
+    await use.record();
+    if (isNew) this.parts.log.info("backup schedule set from flags", { schedule: this.wanted });
   }
 
   async #recordSite(site: Site): Promise<void> {
@@ -145,8 +161,8 @@ export class ScheduleFlags {
   #needsStoring(site: Site): boolean {
     if (this.wanted === undefined || !this.#isPending) return false;
     const stored = this.#stored;
-    if (stored === undefined || stored.flags !== this.text) return true;
-    return this.wanted === "off" && isOffNew(this.parts.member.state, stored, site);
+    if (this.#use !== undefined) return !this.#use.isUsed && !Bun.deepEquals(stored?.schedule, this.wanted);
+    return stored?.flags !== offFlags || isOffNew(this.parts.member.state, stored, site);
   }
 
   #waitFor(objectors: readonly string[]): void {
@@ -155,6 +171,7 @@ export class ScheduleFlags {
         reason: objectionText(objectors),
       });
     this.objectors = objectors;
+    this.#use?.noteWaiting();
   }
 
   async #apply(site: Site): Promise<void> {
@@ -165,6 +182,7 @@ export class ScheduleFlags {
     await this.store({
       schedule: this.#schedule,
       flags: this.text,
+      otherFlags: undefined,
       offDirectories: this.#offDirectoriesWith(site),
       isOffInDoubt: isRepeated && !wasDropped,
     });
@@ -184,9 +202,9 @@ export class ScheduleFlags {
   }
 }
 
-/** Whether an operator has removed the schedule that flags had set. One member's older or newer flags must not undo that. */
+/** Whether backups were turned off by flags, or after flags had set them. One member's older or newer flags must not undo that. */
 function isTurnedOff(stored: StoredSchedule | undefined): boolean {
-  return stored?.flags !== undefined && stored.flags !== offFlags && stored.schedule === undefined;
+  return (stored?.flags ?? stored?.otherFlags) !== undefined && stored?.schedule === undefined;
 }
 
 /** A copy inherits the record that `off` was applied. So it counts only on the same machine and data directory. */
