@@ -41,6 +41,17 @@ export function withHistory(
   return { ...entry, ...Object.fromEntries(lists) };
 }
 
+/**
+ * For a user who has the file's password again. No replacement from outside is left to protect, so the passwords that
+ * `keelson apply` has set become former values, which an edit of the file may bring back.
+ */
+export function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry): BaselineEntry {
+  return withHistory(entry, {
+    former: [...former, ...applied.filter(isPasswordHash)],
+    applied: applied.filter((one) => !isPasswordHash(one)),
+  });
+}
+
 type Records = readonly NamedRecord<readonly BaselineEntry[]>[];
 
 /** The entries by id, each with its history. What release 0.5.0 has removed from the baseline becomes history too. */

@@ -17,6 +17,7 @@ import {
   isPasswordHash,
   readBaseline,
   recordBaseline,
+  releasePasswords,
   valuesOf,
   withHistory,
 } from "./baseline-records";
@@ -90,6 +91,8 @@ export class FileBaseline {
   readonly #before: ReadonlyMap<string, BaselineEntry>;
   readonly #after = new Map<string, { id: string; grants?: string; settings?: string; password?: string }>();
   readonly #deletedUsers = new Set<string>();
+  /** The ids of the users who have the listed password once the file is applied. */
+  readonly #withListedPassword = new Set<string>();
   /** The grants of each object that the cluster has before the file is applied, but not afterwards. */
   readonly #undone = new Map<string, Set<string>>();
   #visited = 0;
@@ -361,13 +364,11 @@ export class FileBaseline {
         ...valuesOf(before.grants === undefined ? {} : { grants: before.grants }),
       ]);
       const lasting = granted.difference(this.#undone.get(id) ?? new Set());
-      entries.set(
-        id,
-        withHistory(after, {
-          former: [...former, ...valuesOf(before).difference(lasting)],
-          applied: [...lasting],
-        }),
-      );
+      const entry = withHistory(after, {
+        former: [...former, ...valuesOf(before).difference(lasting)],
+        applied: [...lasting],
+      });
+      entries.set(id, this.#withListedPassword.has(id) ? releasePasswords(entry) : entry);
     }
     recordBaseline(plan, this.#records, [...entries.values()]);
     return setup;
@@ -428,7 +429,9 @@ export class FileBaseline {
     const entries = new Map(this.#before);
     for (const [id, listed] of this.#after) {
       const before = entries.get(id) ?? { id };
-      entries.set(id, withHistory(before, { applied: [...(before.applied ?? []), ...valuesOf(listed)] }));
+      const entry = withHistory(before, { applied: [...(before.applied ?? []), ...valuesOf(listed)] });
+      const setsFilePassword = listed.password !== undefined && listed.password === before.password;
+      entries.set(id, setsFilePassword ? releasePasswords(entry) : entry);
     }
     recordBaseline(plan, this.#records, [...entries.values()]);
   }
@@ -446,6 +449,7 @@ export class FileBaseline {
         if (entry.password === undefined && (await passwords.matches(password, Buffer.from(one))))
           entry.password = one;
       if (entry.password !== undefined && current !== undefined && !isCurrent) replaced.push(name);
+      else if (!this.#deletedUsers.has(name)) this.#withListedPassword.add(entry.id);
       entry.password ??= isCurrent ? Buffer.from(current).toString() : await passwords.hash(name, password);
     }
     return replaced;

@@ -92,19 +92,45 @@ describe("a member that is behind", () => {
   });
 });
 
-test("an unchanged file does not undo the version of a member that has been removed", async () => {
-  const keeping = (keep: string) => setupWith("one", { backup: { schedule: "1h", to: ["/backups"], keep } });
-  const [scene, m1, m2] = await startedWith(keeping("last=2"));
-  await scene.restart(m1, keeping("last=30"));
-  const { id } = m1.member!;
+async function forgetMember(scene: Scene, node: Node): Promise<void> {
+  const { id } = node.member!;
   const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;
   await scene.rewriteVersions(
     Object.fromEntries(Object.entries(stored).filter(([key]) => key !== hex16(id))),
   );
-  scene.cluster.crash(m1);
+  scene.cluster.crash(node);
+}
+
+test("an unchanged file does not undo the version of a member that has been removed", async () => {
+  const keeping = (keep: string) => setupWith("one", { backup: { schedule: "1h", to: ["/backups"], keep } });
+  const [scene, m1, m2] = await startedWith(keeping("last=2"));
+  await scene.restart(m1, keeping("last=30"));
+  await forgetMember(scene, m1);
   await scene.restart(m2, keeping("last=2"));
   expect(await pending(scene, keeping("last=30"))).toEqual([]);
   await expectStatus(scene, m2, "No member has that version.");
+});
+
+test("the version of a removed member can be rolled out after keelson apply has undone it", async () => {
+  const [scene, m1, m2] = await startedWith(setupWith("one"));
+  await scene.restart(m1, setupWith("two"));
+  await forgetMember(scene, m1);
+  await scene.restart(m2, setupWith("one"));
+  await scene.apply(setupWith("one"));
+  await expectStatus(scene, m2, "verified");
+  await scene.restart(m2, setupWith("two"));
+  expect(await pending(scene, setupWith("two"))).toEqual([]);
+});
+
+test.each([
+  ["keelson apply has gone back to the file's", (scene: Scene) => scene.apply(setupWith("one"))],
+  ["an edit has replaced it", (scene: Scene, node: Node) => scene.restart(node, setupWith("three"))],
+])("the file can set a password that keelson apply has tried, once %s", async (_, undo) => {
+  const [scene, m1] = await startedWith(setupWith("one"));
+  await scene.apply(setupWith("two"));
+  await undo(scene, m1);
+  await scene.restart(m1, setupWith("two"));
+  expect(await pending(scene, setupWith("two"))).toEqual([]);
 });
 
 test("files that release 0.6.0 has recorded with different hashes count as equal", async () => {

@@ -71,6 +71,11 @@ export class FileVersions {
     return inEffectKey in this.#stored && !this.#isUpToDate(this.#id);
   }
 
+  /** Whether the last member with the version in effect has been removed or repaired. */
+  get isOrphaned(): boolean {
+    return inEffectKey in this.#stored && this.upToDateMembers.length === 0;
+  }
+
   get upToDateMembers(): string[] {
     return this.member.state.cluster
       .members()

@@ -151,8 +151,9 @@ export class StartupApply {
   get #edited(): Setup | undefined {
     const { member, onDisk } = this.parts;
     const setup = onDisk()?.setup;
-    // The file is waiting, or a restore with users has removed the record.
-    if (this.#isStarted && (this.#applied === undefined || !new FileVersions(member).hasOwn))
+    const { hasOwn, isOrphaned } = new FileVersions(member);
+    // The file is waiting, a restore with users has removed the record, or any file may become the version in effect.
+    if (this.#isStarted && (this.#applied === undefined || !hasOwn || isOrphaned))
       return setup ?? this.#applied ?? this.parts.setup;
     return Bun.deepEquals(setup, this.#applied ?? this.parts.setup) ? undefined : setup;
   }
@@ -308,8 +309,11 @@ export class StartupApply {
     const versions = new FileVersions(member);
     const facts = await versions.factsOf(setup, plan);
     const action = chooseAction(facts);
+    // A version that no member has must not stay recorded once the cluster matches another. Its rollout would be skipped.
+    const mayTakeOver = action === "skip" && !facts.isInEffect && versions.isOrphaned;
     // The plan of a file that has to wait shows what is pending.
-    await planAction(action === "wait" ? "apply" : action, setup, versions, plan);
+    await planAction(action === "wait" || mayTakeOver ? "apply" : action, setup, versions, plan);
+    if (mayTakeOver && plan.changes.length > 0) throw new NotRecorded(notInEffect([]));
     if (plan.changes.length > 0) {
       const pending = listOf(plan.changes.map(objectText));
       throw new NotRecorded(
@@ -346,6 +350,6 @@ function notInEffect(upToDateMembers: readonly string[]): Condition {
     "Another version of the setup file is in effect.",
     upToDateMembers.length > 0
       ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
-      : "No member has that version. Run keelson apply with the correct file, and restart one member with it.",
+      : "No member has that version. Give all members the correct file, and run keelson apply with it.",
   );
 }
