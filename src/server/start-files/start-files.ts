@@ -150,13 +150,14 @@ export class StartFiles {
         "Restore the secret. To rotate it, first add the new one as a second line, and restart all members after each step.",
       );
     }
-    const rejection = this.#peerRejection(peerCertificate, member);
-    if (rejection !== undefined)
-      return failure("The other members would reject the peer certificate after a restart", rejection, fix);
     if (deleted !== undefined) {
       const text = `The host has deleted or replaced the ${deleted}, but this member sees the old version.`;
       return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
     }
+    // This comes after that warning, because a restart would replace an old version that has expired.
+    const rejection = this.#peerRejection(peerCertificate, member);
+    if (rejection !== undefined)
+      return failure("The other members would reject the peer certificate after a restart", rejection, fix);
     const problem = problems.get("old master key file");
     if (problem === undefined) return undefined;
     // A rotation ends with removing the flag and the file, and a running member can see only the latter.
