@@ -81,6 +81,27 @@ export async function reset(node: Node): Promise<void> {
   await node.run("kubeadm reset --force");
 }
 
+/**
+ * Runs a Job on each node. The preflight check of an upgrade allows only 15 seconds for one, but after several restarts of
+ * their API server, the scheduler and the controllers wait a minute or more before they watch again.
+ */
+export async function runJobs(nodes: readonly Node[]): Promise<void> {
+  for (const node of nodes) {
+    const container = { name: "pause", image: node.software.pauseImageName, args: ["-v"] };
+    const nodeSelector = { "kubernetes.io/hostname": node.name };
+    const template = { spec: { containers: [container], nodeSelector, restartPolicy: "Never" } };
+    const job = {
+      apiVersion: "batch/v1",
+      kind: "Job",
+      metadata: { generateName: "check-" },
+      spec: { template },
+    };
+    node.write("/opt/job.json", JSON.stringify(job));
+    await node.run("kubectl create -f /opt/job.json");
+  }
+  await nodes[0]!.run("kubectl wait --for=condition=Complete --timeout=4m job --all");
+}
+
 /** Upgrades to the installed version of Kubernetes, so only what the ClusterConfiguration has changed is replaced. */
 export function startUpgrade(node: Node, timeouts: Readonly<Record<string, string>> = {}): Command {
   const apply = {

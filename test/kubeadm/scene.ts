@@ -45,6 +45,15 @@ export async function refusalOf(mark: string, node: Node): Promise<string> {
   return output;
 }
 
+/** Runs `work` while etcd's saved manifest has a quota that the data exceeds. */
+export async function withTinyEtcdQuota(node: Node, work: () => Promise<string>): Promise<string> {
+  const manifest = "/etc/kubernetes/keelson/etcd-original.yaml";
+  await node.run(`sed -i '/- --data-dir=/{p;s/--.*/--quota-backend-bytes=4096/}' ${manifest}`);
+  const output = await work();
+  await node.run(`sed -i /--quota-backend-bytes=/d ${manifest}`);
+  return output;
+}
+
 export const etcdSectionOf = (mark: string) => Bun.YAML.parse(manualBlock(mark)) as EtcdSection;
 
 /** Which program answers as each node's etcd pod. */

@@ -1,6 +1,7 @@
 /** A kubeadm cluster with one control plane node. */
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
+import { manualBlock } from "../tools/manual";
 import { editConfiguration, init, join, reset } from "./kubeadm";
 import type { Node } from "./node";
 import {
@@ -14,6 +15,7 @@ import {
   refusalOf,
   runBlock,
   storesOf,
+  withTinyEtcdQuota,
 } from "./scene";
 import { Workload } from "./workload";
 
@@ -32,6 +34,15 @@ async function changeImage(node: Node, workload: Workload): Promise<void> {
   expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
 }
 
+/** The rollback fails with both pods stopped, and the operator stays with Keelson. */
+async function returnFromFailedRollback(node: Node, workload: Workload): Promise<void> {
+  const rollBack = () => node.start(manualBlock("kubeadm: single node: roll back")).fails();
+  expect(await withTinyEtcdQuota(node, rollBack)).toContain("set --quota-backend-bytes");
+  await runBlock("kubeadm: single node", node);
+  await workload.verify();
+  expect(await storesOf(node)).toEqual(["Keelson"]);
+}
+
 isolatedTest(
   import.meta.path,
   "a single node migrates as the manual says, and a second one can join it",
@@ -44,6 +55,7 @@ isolatedTest(
     expect(await refusalOf("kubeadm: start", first)).toContain("at least three members");
 
     await changeImage(first, workload);
+    await returnFromFailedRollback(first, workload);
     await runBlock("kubeadm: single node: roll back", first);
     await workload.verify();
     expect(await storesOf(first)).toEqual(["etcd"]);
@@ -53,6 +65,7 @@ isolatedTest(
     await runBlock("kubeadm: check configuration", first);
     logStep("kubeadm join");
     await join(second, first);
+    expect(await refusalOf("kubeadm: single node: roll back", first)).toContain("another node has joined");
     await workload.verify();
     await stack.use(new Workload([second])).verify();
     expect(await storesOf(second)).toEqual(["Keelson"]);

@@ -4,7 +4,7 @@ import { copyFileSync } from "node:fs";
 import { isolatedTest } from "../deploy/containers/isolation";
 import { manualBlock } from "../tools/manual";
 import type { Command } from "./command";
-import { editConfiguration, init, join, reset, startUpgrade } from "./kubeadm";
+import { editConfiguration, init, join, reset, runJobs, startUpgrade } from "./kubeadm";
 import type { Node } from "./node";
 import {
   apiServersOf,
@@ -17,6 +17,7 @@ import {
   refusalOf,
   runBlock,
   storesOf,
+  withTinyEtcdQuota,
 } from "./scene";
 import { dropInImage, dropInImageName } from "./software";
 import { Workload } from "./workload";
@@ -128,7 +129,8 @@ async function configureAndReplaceNode({ nodes: [first, , third], workload }: Cl
   expect(await storesOf(third)).toEqual(["Keelson"]);
 }
 
-async function upgrade({ nodes: [first, second], workload }: Cluster): Promise<void> {
+async function upgrade({ nodes, workload }: Cluster): Promise<void> {
+  const [first, second] = nodes;
   // kubeadm replaces the store of a running API server. If the kubelet uses that one, it stalls until a probe may restart
   // the API server. So this kubelet uses another, as it would behind a load balancer.
   await first.run(
@@ -137,6 +139,7 @@ async function upgrade({ nodes: [first, second], workload }: Cluster): Promise<v
   const chooseImage = async (source: string, imageTag: string) => {
     await first.run(`ctr -n k8s.io images tag ${source} ${dropInImage.imageRepository}/etcd:${imageTag}`);
     await editConfiguration(first, { etcd: { local: { imageTag } } });
+    await runJobs(nodes);
   };
   const expectUpgradedImage = async () => {
     await workload.verify();
@@ -161,17 +164,43 @@ async function upgrade({ nodes: [first, second], workload }: Cluster): Promise<v
   expect(restored).toMatch(/^keys +\d{3,}$/m);
 }
 
-async function rollBack({ nodes, workload }: Cluster): Promise<void> {
-  const [first, ...others] = nodes;
-  const snapshot = "/var/lib/keelson-rollback.db";
-  expect(await refusalOf("kubeadm: roll back: save", first)).toContain("is still running");
-  await runBlock("kubeadm: roll back: stop", first);
-  await runBlock("kubeadm: roll back: abandon", first);
+const rollbackSnapshot = "/var/lib/keelson-rollback.db";
+
+function copySnapshot(from: Node, ...to: readonly Node[]): void {
+  for (const node of to) copyFileSync(from.pathOf(rollbackSnapshot), node.pathOf(rollbackSnapshot));
+}
+
+/** One API server accepts writes again after the snapshot, so no node may restore that. */
+async function abandonRollback({ nodes }: Cluster): Promise<void> {
+  const [first, second, third] = nodes;
+  expect(await refusalOf("kubeadm: roll back: save", second)).toContain("is still running");
+  await runBlock("kubeadm: roll back: stop", ...nodes);
+  await runBlock("kubeadm: roll back: save", second);
+  expect(await refusalOf("kubeadm: roll back: restore", third)).toContain(rollbackSnapshot);
+  copySnapshot(second, first, third);
+  await runBlock("kubeadm: roll back: abandon", second);
+  for (const node of [first, third])
+    expect(await refusalOf("kubeadm: roll back: restore", node)).toContain("lacks later writes");
+
+  // A repetition must not bring back the manifest that the first run has used.
+  const manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml";
+  await second.run(`echo '# edited' >> ${manifest}`);
+  await runBlock("kubeadm: roll back: abandon", second);
+  expect(second.read(manifest)).toEndWith("# edited\n");
+}
+
+/** The first node is as after step 3, and the others as after step 5. */
+async function rollBack(cluster: Cluster): Promise<void> {
+  const { nodes, workload } = cluster;
+  const [first, second, third] = nodes;
+  await runBlock("kubeadm: undo move", first);
+  await abandonRollback(cluster);
   await runBlock("kubeadm: roll back: stop", ...nodes);
   await runBlock("kubeadm: roll back: save", first);
-  expect(await refusalOf("kubeadm: roll back: restore", others[0])).toContain(snapshot);
-  for (const node of others) copyFileSync(first.pathOf(snapshot), node.pathOf(snapshot));
-  await others[1].reboot();
+  copySnapshot(first, second, third);
+  const overQuota = await withTinyEtcdQuota(second, () => refusalOf("kubeadm: roll back: restore", second));
+  expect(overQuota).toContain("set --quota-backend-bytes");
+  await third.reboot();
   await runBlock("kubeadm: roll back: restore", ...nodes);
   await workload.verify();
   expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
