@@ -107,7 +107,7 @@ export function obstacleOf(
 
 /**
  * A voter with a full disk may still sync the guard's entry, but clients can write only while a majority has space
- * (`space/shortage.ts`). So it counts only if they cannot write anyway: a restart or a replacement may then be the remedy.
+ * (`member/space/shortage.ts`). So it counts only if they cannot write anyway: a restart or a replacement may then be the remedy.
  */
 export function spaceObstacleOf(voter: Witness, voters: readonly Witness[], mark: Mark): string | undefined {
   const isFull = ({ report }: Witness) => report?.isDiskFull === true;

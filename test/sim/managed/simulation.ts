@@ -482,24 +482,35 @@ export class ManagedSimulation {
     );
   }
 
-  /** Stale flags are no reason for a warning, unless less than a quorum could form a cluster with them. */
+  /** Stale flags are no reason for a warning, unless less than a quorum could form a cluster with them, or a recovery needs them. */
   #checkWarnings(wanted: readonly Machine[]): void {
     const isExposed = wanted.some(
       ({ firstFlags }) =>
         firstFlags!.peers.length === firstFlags!.size && 2 * firstFlags!.size <= wanted.length,
     );
+    const describesCluster = ({ firstFlags }: Machine) =>
+      firstFlags!.size === wanted.length &&
+      new Set(firstFlags!.peers).symmetricDifference(new Set(wanted)).size === 0;
+    const isRecoveryBlocked = this.options.restores === true && !wanted.every(describesCluster);
     const peersOf = ({ member }: Machine) => member!.conditions.list().find(({ name }) => name === "peers");
     claim(
       this.pass(90_000, () => wanted.every((machine) => peersOf(machine)?.state === "verified")),
       "the peers are not verified although all members run",
     );
     this.pass(3_000);
-    let warned: boolean | undefined;
+    let warnings: string[] | undefined;
     this.ask(this.leader()!, async ({ managed }) => {
-      warned = (await managed.waitingInCluster()).some(({ reason }) => reason === "size-mismatch");
+      const waiting = await managed.waitingInCluster();
+      warnings = waiting.flatMap(({ reason, message }) => (reason === "size-mismatch" ? message : []));
     });
-    this.pass(5_000, () => warned !== undefined);
-    claim(warned === isExposed, `the warning about stale flags is ${isExposed ? "missing" : "unfounded"}`);
+    this.pass(5_000, () => warnings !== undefined);
+    for (const [subject, isDue] of [
+      ["a second cluster", isExposed],
+      ["--restore-from", isRecoveryBlocked],
+    ] as const) {
+      const isWarned = warnings?.some((message) => message.includes(subject));
+      claim(isWarned === isDue, `the warning about ${subject} is ${isDue ? "missing" : "unfounded"}`);
+    }
   }
 
   #waiting(): string {
