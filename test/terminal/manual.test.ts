@@ -133,7 +133,9 @@ test("etcd's programs are needed only to make a directory for etcd", () => {
 test("every line with keelson ctl names a command and flags that exist, also where it cannot run here", () => {
   const lines = manualPages
     .flatMap(blocksOf)
-    .flatMap(({ text }) => text.match(/(?<=keelson )ctl [^\n|&;()#]*/g) ?? []);
+    // As in a shell, continued lines are joined, and an arithmetic expansion yields a number.
+    .map(({ text }) => text.replaceAll("\\\n", "").replaceAll(/\$\(\(.*?\)\)/g, "1"))
+    .flatMap((text) => text.match(/(?<=keelson )ctl [^\n|&;()#]*/g) ?? []);
   expect(lines.length).toBeGreaterThan(15);
   expect(
     lines.filter(
