@@ -354,24 +354,29 @@ export class FileBaseline {
     }
     const entries = new Map(this.#before);
     for (const id of new Set([...entries.keys(), ...this.#after.keys()])) {
-      const { former = [], applied = [], ...before } = entries.get(id) ?? { id };
-      const after = this.#after.get(id) ?? { id };
+      const entry = this.#nextEntry(id);
       // What the file lists now is the last to be forgotten later.
-      if (after.grants !== undefined) entries.delete(id);
-      // A rollback may grant again only what the file itself has taken away.
-      const granted = new Set([
-        ...applied,
-        ...valuesOf(before.grants === undefined ? {} : { grants: before.grants }),
-      ]);
-      const lasting = granted.difference(this.#undone.get(id) ?? new Set());
-      const entry = withHistory(after, {
-        former: [...former, ...valuesOf(before).difference(lasting)],
-        applied: [...lasting],
-      });
-      entries.set(id, this.#withListedPassword.has(id) ? releasePasswords(entry) : entry);
+      if (entry.grants !== undefined) entries.delete(id);
+      entries.set(id, entry);
     }
     recordBaseline(plan, this.#records, [...entries.values()]);
     return setup;
+  }
+
+  /** The baseline entry of an object after the file is applied, with its history. */
+  #nextEntry(id: string): BaselineEntry {
+    const { former = [], applied = [], ...before } = this.#before.get(id) ?? { id };
+    // A rollback may grant again only what the file itself has taken away.
+    const granted = new Set([
+      ...applied,
+      ...valuesOf(before.grants === undefined ? {} : { grants: before.grants }),
+    ]);
+    const lasting = granted.difference(this.#undone.get(id) ?? new Set());
+    const entry = withHistory(this.#after.get(id) ?? { id }, {
+      former: [...former, ...valuesOf(before).difference(lasting)],
+      applied: [...lasting],
+    });
+    return this.#withListedPassword.has(id) ? releasePasswords(entry) : entry;
   }
 
   /**
