@@ -30,7 +30,7 @@ const StoredScheduleShape = Type.Object({
    * schedule.
    */
   flags: optional(Type.String()),
-  /** Further flags that must not overwrite it: they have matched it, or it was edited while they waited for other voters. */
+  /** Other flag values that a restart must not apply. See `service/backups/flag-use.ts`. */
   otherFlags: optional(Type.Array(Type.String())),
   /** By member id: the directory and machine where it last started with `--backup-schedule off`, or "" if without. */
   offDirectories: optional(Type.Record(Type.String(), Type.String())),

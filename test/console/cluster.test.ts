@@ -92,7 +92,7 @@ test("a member is not shown as replicating while it is down, and is once it retu
   await says(page, `#live-m-${id}-feed`, "no response");
   await visit(page, `${leader.clientUrl}/ui/members/${id}`);
   await says(page, "#live-feed", "no response");
-  // The leader can miss a follower before that member's last report has expired.
+  // The page shows the member's figures until its last status report expires, which takes up to 3 s.
   await says(page, "#live-head", "Unreachable");
   expect(await page.innerText("#live-figures")).not.toMatch(/Applied index|Uptime|Memory|Clock/);
   await dead.start({ begin: [] });

@@ -138,7 +138,7 @@ function newSettings() {
   };
 }
 
-/** The schedule's flags are decided after those of the recipients. */
+/** A member processes --backup-recipient first, so this log line covers both settings. */
 const untilIgnored = ({ name, server }: ClusterMember) =>
   until(`${name} ignores its flags`, () => server!.log().includes("ignoring the backup flags"));
 

@@ -61,7 +61,7 @@ export interface Findings {
   hasUnreadKey?: boolean;
   /** Identifies the cluster secrets within this process. The member uses the first, and accepts all. */
   secretIds?: readonly string[];
-  /** It is trusted if this member's own peer CA file has its CA. */
+  /** `isTrusted` is true if this member's own peer CA file contains the certificate's CA. */
   peerCertificate?: { readonly expiries: readonly CertificateExpiry[]; readonly isTrusted: boolean };
   setup?: Setup | undefined;
   /** Whether the last read error was temporary, such as EMFILE. */

@@ -37,7 +37,7 @@ export class StartFiles {
   #found: Findings | undefined;
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
-  /** Members need not trust their own CA, so only the loss of that trust is a sign of a mistake. */
+  /** Whether the peer CA file verified this member's certificate at startup. If not, the members may use separate CAs. */
   #wasPeerCertificateTrusted: boolean | undefined;
   #probe: MasterKeyProbe | undefined;
   /** Replaced only when the configuration file names other sources. */
@@ -154,7 +154,7 @@ export class StartFiles {
       const text = `The host has deleted or replaced the ${deleted}, but this member sees the old version.`;
       return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
     }
-    // This comes after that warning, because a restart would replace an old version that has expired.
+    // Checked after `deleted`: a stale bind mount may show an expired certificate that a restart would replace.
     const rejection = this.#peerRejection(peerCertificate, member);
     if (rejection !== undefined)
       return failure("The other members would reject the peer certificate after a restart", rejection, fix);

@@ -1,7 +1,7 @@
 /**
- * Tracks whether a member's backup flags are _used_. Used flags are ignored, so that neither a restart nor the end of a
- * rollout undoes a later edit. The members' flags differ during a rollout, so several values can be used at once. The
- * others are forgotten only when all voters have the same one.
+ * Tracks whether a member's backup flags are _used_: already applied, or overridden by an operator's edit. Used flags are
+ * ignored, so that a restart does not undo the edit. Members have different flags during a rollout, so the cluster stores
+ * a list of used values. Once all voters have the same flags, the list is reset to that value.
  */
 import { clusterSizeMax } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
@@ -13,7 +13,7 @@ const fieldsOf = {
   recipients: { latest: "recipientFlags", others: "otherRecipientFlags" },
 } as const;
 
-/** What the cluster stores about one setting. */
+/** The stored schedule or recipients, and the flag values that are recorded as used. */
 interface Stored {
   readonly value: unknown;
   readonly latest: string | undefined;

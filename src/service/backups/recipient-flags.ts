@@ -48,7 +48,7 @@ export class RecipientFlags {
     });
   }
 
-  /** What this member tells the other voters. Flags that an edit has just overridden must not complete their agreement. */
+  /** The flags reported to other voters. Withheld until an override is recorded, so that nobody applies them meanwhile. */
   get vote(): string | undefined {
     return this.#use?.isOverridden === true ? undefined : this.text;
   }

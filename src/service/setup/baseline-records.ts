@@ -42,8 +42,8 @@ export function withHistory(
 }
 
 /**
- * For a user who has the file's password again. No replacement from outside is left to protect, so the passwords that
- * `keelson apply` has set become former values, which an edit of the file may bring back.
+ * Allows later edits of the file to reuse passwords that `keelson apply` has set. Call it only when the user's password
+ * matches the file, so that such an edit cannot undo a password change made outside the file.
  */
 export function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry): BaselineEntry {
   return withHistory(entry, {

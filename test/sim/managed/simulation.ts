@@ -482,7 +482,7 @@ export class ManagedSimulation {
     );
   }
 
-  /** Stale flags are no reason for a warning, unless less than a quorum could form a cluster with them, or a recovery needs them. */
+  /** Stale flags must cause a warning exactly if they would let a minority form a cluster, or would block a recovery. */
   #checkWarnings(wanted: readonly Machine[]): void {
     const isExposed = wanted.some(
       ({ firstFlags }) =>
