@@ -19,16 +19,47 @@ import {
 } from "./scene";
 import { Workload } from "./workload";
 
-async function changeImage(node: Node, workload: Workload): Promise<void> {
+/** Returns while the kubelet is starting the containers of a new pod, as it may be on any busy node. */
+async function startUnrelatedPod(node: Node): Promise<void> {
+  const containers = Array.from({ length: 12 }, (_, at) => ({
+    name: `busy-${at}`,
+    image: node.software.pauseImageName,
+  }));
+  const pod = {
+    apiVersion: "v1",
+    kind: "Pod",
+    metadata: { name: "busy" },
+    spec: { hostNetwork: true, containers },
+  };
+  node.write("/opt/busy.json", JSON.stringify(pod));
+  await node.run(
+    "cp /opt/busy.json /etc/kubernetes/manifests/; until crictl ps --quiet --name busy | grep .; do sleep 0.05; done",
+  );
+}
+
+async function changeImage(
+  node: Node,
+  workload: Workload,
+  justBefore?: (node: Node) => Promise<void>,
+): Promise<void> {
   await runBlock("kubeadm: prepare", node);
   await workload.verify();
   const before = { apiServers: await apiServersOf(node), relists: workload.relists };
   const sinceMs = performance.now();
+  await justBefore?.(node);
+  const { length } = node.read("/var/log/kubelet.log");
   await runBlock("kubeadm: single node", node);
   await workload.verify();
   const pauseMs = workload.longestPauseMs(sinceMs);
   logStep(`the change of the image paused writes for ${pauseMs} ms`);
   expect(pauseMs).toBeLessThan(pauseMsMax);
+  // The sign of a kubelet that was delayed by an aborted container. It does not depend on the machine's speed.
+  expect(
+    node
+      .read("/var/log/kubelet.log")
+      .slice(length)
+      .match(/Failed to create existing container.*/),
+  ).toBeNull();
   expect({ apiServers: await apiServersOf(node), relists: workload.relists }).toEqual(before);
   expect(await storesOf(node)).toEqual(["Keelson"]);
   expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
@@ -60,7 +91,7 @@ isolatedTest(
     await workload.verify();
     expect(await storesOf(first)).toEqual(["etcd"]);
 
-    await changeImage(first, workload);
+    await changeImage(first, workload, startUnrelatedPod);
     await editConfiguration(first, etcdSectionOf("kubeadm: image"));
     await runBlock("kubeadm: check configuration", first);
     logStep("kubeadm join");
