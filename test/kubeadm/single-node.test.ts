@@ -65,10 +65,15 @@ async function changeImage(
   expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
 }
 
+/** As after a block whose shell was killed. */
+const leaveRejectRule = (node: Node) =>
+  node.run(". /etc/kubernetes/keelson/common.sh; iptables -w -I $reject");
+
 /** The rollback fails with both pods stopped, and the operator stays with Keelson. */
 async function returnFromFailedRollback(node: Node, workload: Workload): Promise<void> {
   const rollBack = () => node.start(manualBlock("kubeadm: single node: roll back")).fails();
   expect(await withTinyEtcdQuota(node, rollBack)).toContain("set --quota-backend-bytes");
+  await leaveRejectRule(node);
   await runBlock("kubeadm: single node", node);
   await workload.verify();
   expect(await storesOf(node)).toEqual(["Keelson"]);
@@ -87,6 +92,7 @@ isolatedTest(
 
     await changeImage(first, workload);
     await returnFromFailedRollback(first, workload);
+    await leaveRejectRule(first);
     await runBlock("kubeadm: single node: roll back", first);
     await workload.verify();
     expect(await storesOf(first)).toEqual(["etcd"]);
