@@ -1,5 +1,7 @@
 import { expect, test } from "bun:test";
-import { strangerObstacle, tiesOfData, tiesOfEmpty } from "./belonging";
+import { encodeJson } from "../../member/requests/peer-json";
+import { silenceMs, StrangerCheck, type Ties, tiesOfData, tiesOfEmpty } from "./belonging";
+import type { NodeIo } from "./io";
 import type { Hello } from "./messages";
 import type { Survey } from "./survey";
 
@@ -16,7 +18,7 @@ const helloOf = (name: string, incarnation: string, more: Partial<Hello> = {}): 
   ...more,
 });
 const cluster = { id: "c", isLeader: true, voterUrls: names.map(urlOf), forkId: "", isRemoved: false };
-const self = helloOf("db-3", "0");
+const self = helloOf("db-3", "a");
 const running = helloOf("db-1", "1", { cluster });
 const movedPeer = helloOf("db-2", "2", { idleLog: { clusterId: "c", end: { index: 1, term: 1 } } });
 const lastMovedPeer = { ...movedPeer, name: "db-1", incarnation: "4" };
@@ -36,17 +38,51 @@ interface Place {
   readonly hostName?: string;
   readonly advertised?: string;
   readonly members?: readonly string[];
+  /** `--peers`, if it has changed since the last start. */
+  readonly peers?: string;
+  /** Whether the other members reach this process at db-3's address. */
+  readonly isReached?: boolean;
+  readonly isSoleVoter?: boolean;
 }
 
-/** Whether the data of db-3 may start, by default on the machine `new`. */
-function starts(survey: Survey, { hostName = "new", advertised = "new", members = names }: Place = {}) {
+/** It has the original's host name, and therefore advertises its URL. */
+const clone: Place = { hostName: "db-3", advertised: "db-3", peers: "changed" };
+
+const allMoved = surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer });
+
+/** Returns a function that asks one check at a given time. */
+function checkOf(isReached = false) {
+  let nowMs = 0;
+  const check = new StrangerCheck(self.incarnation, {
+    clock: { after: () => () => {}, monotonicMs: () => nowMs },
+    request: async () => encodeJson(isReached ? { incarnation: self.incarnation } : {}),
+  } as unknown as NodeIo);
+  return (atMs: number, ties: Ties) => {
+    nowMs = atMs;
+    return check.obstacle(ties);
+  };
+}
+
+/** The ties of db-3's data, by default on the machine `new`. */
+function tiesOf(survey: Survey, place: Place = {}): Ties {
+  const { hostName = "new", advertised = "new", members = names, peers = "old", isSoleVoter = false } = place;
   const note = {
     volumeId: "0",
-    member: { clusterId: "c", memberId: "3", name: "db-3", hostName: "db-3" },
-    members: members.map((name) => ({ name, peerUrls: [urlOf(name)] })),
+    member: { clusterId: "c", memberId: "3", name: "db-3", hostName: "db-3", peers: "old" },
+    members: members.map((name) => ({
+      name,
+      peerUrls: [urlOf(name)],
+      isLearner: isSoleVoter && name !== "db-3",
+    })),
   };
-  const own = { name: "db-3", hostName, peerUrls: [urlOf(advertised)], incarnation: self.incarnation };
-  return strangerObstacle(tiesOfData(note, own, survey)!) === undefined;
+  const own = { name: "db-3", hostName, peers, peerUrls: [urlOf(advertised)], incarnation: self.incarnation };
+  return tiesOfData(note, own, survey)!;
+}
+
+/** Whether it starts, at once or after the silence. */
+async function starts(survey: Survey, place: Place) {
+  const [check, ties] = [checkOf(place.isReached), tiesOf(survey, place)];
+  return (await check(0, ties)) === undefined || (await check(silenceMs, ties)) === undefined;
 }
 
 test.each<[string, Survey, Place?]>([
@@ -60,7 +96,29 @@ test.each<[string, Survey, Place?]>([
     surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer, "db-1": otherCluster }),
   ],
   ["a renumbered single member", surveyOf("new", {}), { members: ["db-3"] }],
-])("%s starts", (_, survey, place = {}) => expect(starts(survey, place)).toBe(true));
+  [
+    "an original whose new --peers lists no member",
+    surveyOf("next", { "db-1": running }),
+    { ...clone, isReached: true },
+  ],
+  [
+    "such an original while the others wait too",
+    surveyOf("next", { "db-2": movedPeer }),
+    { ...clone, isReached: true },
+  ],
+  [
+    "a sole voter that no longer lists its stopped learners",
+    surveyOf("db-3", {}),
+    { ...clone, isSoleVoter: true },
+  ],
+  [
+    "a renumbered majority that lists the lost member's old address",
+    surveyOf("new,peer,db-1", { peer: movedPeer }),
+    clone,
+  ],
+  ["a move that lists a member which has moved before", surveyOf("new,peer", { peer: running }), clone],
+  ["a renumbered cluster that has stored no names yet", allMoved, { members: ["", "", "db-3"] }],
+])("%s starts", async (_, survey, place = {}) => expect(await starts(survey, place)).toBe(true));
 
 test.each<[string, Survey, Place?]>([
   ["a copy beside its cluster", surveyOf("new", { "db-1": running, new: self })],
@@ -70,14 +128,39 @@ test.each<[string, Survey, Place?]>([
   ["a copy that lists another cluster", surveyOf("new,peer", { peer: otherCluster })],
   ["a copy that advertises the original's URL", surveyOf("new", { "db-1": running }), { advertised: "db-3" }],
   ["a copy that resolves the original's name to itself", surveyOf("new", { "db-1": running, "db-3": self })],
-])("%s waits", (_, survey, place = {}) => expect(starts(survey, place)).toBe(false));
+  ["a clone that keeps its host name", surveyOf("new", { "db-1": running, "db-3": self }), clone],
+  ["a clone that lists itself by that name", surveyOf("db-3,peer", { "db-1": running, "db-3": self }), clone],
+  ["such a clone while it is cut off", surveyOf("db-3,peer", { "db-3": self }), clone],
+  ["a majority of clones that is cut off", surveyOf("new,peer", { peer: movedPeer }), clone],
+  ["a clone that lists other clones", surveyOf("new,peer", { "db-1": running, peer: movedPeer }), clone],
+])("%s waits", async (_, survey, place = {}) => expect(await starts(survey, place)).toBe(false));
+
+test("a cluster counts as renumbered only after an unbroken silence", async () => {
+  const check = checkOf();
+  const besideOriginal = surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer, "db-1": running });
+  expect((await check(0, tiesOf(allMoved)))?.message).toContain("all members seem to have moved");
+  expect(await check(silenceMs - 1, tiesOf(besideOriginal))).toBeDefined();
+  expect(await check(silenceMs, tiesOf(allMoved))).toBeDefined();
+  expect(await check(2 * silenceMs, tiesOf(allMoved))).toBeUndefined();
+});
+
+test.each([
+  ["the members that were at http://db-1:2380 are missing", surveyOf("new,peer,last", { peer: movedPeer })],
+  ["cannot be resolved: no record", { ...surveyOf("", { "db-1": running }), problem: "no record" }],
+])("the reason for waiting says: %s", async (text, survey) => {
+  expect((await checkOf()(0, tiesOf(survey)))?.message).toContain(text);
+});
 
 test.each([
   [false, false, "new"],
   [true, true, "new"],
   [true, false, "db-2,new"],
   [true, false, "test-1,new"],
-])("an empty volume may join: %p, if it is recognized: %p, and lists %s", (mayJoin, isRecognized, peers) => {
-  const survey = surveyOf(peers, { "db-1": running, "test-1": otherCluster }, ["db-1"]);
-  expect(strangerObstacle(tiesOfEmpty(isRecognized, survey)!) === undefined).toBe(mayJoin);
-});
+])(
+  "an empty volume may join: %p, if it is recognized: %p, and lists %s",
+  async (mayJoin, isRecognized, peers) => {
+    const survey = surveyOf(peers, { "db-1": running, "test-1": otherCluster }, ["db-1"]);
+    const obstacle = await checkOf()(0, tiesOfEmpty(isRecognized, survey)!);
+    expect(obstacle === undefined).toBe(mayJoin);
+  },
+);

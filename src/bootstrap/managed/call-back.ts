@@ -32,12 +32,23 @@ export async function isReachedAt(
   const witnesses = [...answers].filter(
     ([, { cluster, incarnation }]) => cluster?.id === self.clusterId && incarnation !== self.incarnation,
   );
+  const reached = await incarnationsAt(
+    url,
+    witnesses.map(([at]) => at),
+    io,
+  );
+  return reached.length === 0 ? undefined : reached.every((incarnation) => incarnation === self.incarnation);
+}
+
+/** For each witness that responds, the process that it has reached at `url`, if any. */
+export async function incarnationsAt(
+  url: string,
+  witnessUrls: readonly string[],
+  io: NodeIo,
+): Promise<(string | undefined)[]> {
   // Releases up to 0.6.0 reject the request, which says nothing about the URL.
   const outcomes = await Promise.allSettled(
-    witnesses.map(([at]) => ask(io, at, { kind: "call-back", url }, CallBackShape, 2 * helloTimeoutMs)),
+    witnessUrls.map((at) => ask(io, at, { kind: "call-back", url }, CallBackShape, 2 * helloTimeoutMs)),
   );
-  const reports = outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? outcome.value : []));
-  return reports.length === 0
-    ? undefined
-    : reports.every(({ incarnation }) => incarnation === self.incarnation);
+  return outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value.incarnation] : []));
 }

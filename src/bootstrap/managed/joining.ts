@@ -20,13 +20,14 @@ const joinTimeoutMs = 10_000;
 /** The entry of {@link VolumeNote} for a member that starts with these options. */
 export function memberNote(
   { clusterId, memberId }: Pick<JoinPlan, "clusterId" | "memberId">,
-  { name, hostName, walDirectory }: NodeOptions,
+  { name, hostName, peers, walDirectory }: NodeOptions,
 ): NonNullable<VolumeNote["member"]> {
   return {
     clusterId: hexId(clusterId),
     memberId: hexId(memberId),
     name,
     ...(hostName !== undefined && { hostName }),
+    peers,
     ...(walDirectory !== undefined && { walDirectory }),
   };
 }

@@ -29,7 +29,7 @@ import { createLog } from "../../storage/wal/open-log";
 import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
-import { strangerObstacle, tiesOfData, tiesOfEmpty } from "./belonging";
+import { silenceMs, StrangerCheck, tiesOfData, tiesOfEmpty } from "./belonging";
 import { callBack, isReachedAt } from "./call-back";
 import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
@@ -67,6 +67,7 @@ export class ManagedNode {
   readonly #incarnation: string;
   readonly #volume: Volume;
   readonly #contacts: Contacts;
+  readonly #strangerCheck: StrangerCheck;
   readonly #forming: Forming;
   readonly #joining: Joining;
   #volumeState: Hello["volume"] = "unknown";
@@ -106,6 +107,7 @@ export class ManagedNode {
       this.#incarnation,
       this.#restoreProgress,
     );
+    this.#strangerCheck = new StrangerCheck(this.#incarnation, io);
     this.#joining = new Joining(options, io, this.#volume, this.#incarnation);
     this.#announceWhileStarting();
   }
@@ -435,12 +437,14 @@ export class ManagedNode {
       if (forced === undefined || "reason" in forced) return forced;
       return { ...start, managed: { ...start.managed, fork: forced } };
     }
-    const found = await this.#contacts.survey(startCheckMs, hexId(identity.memberId));
+    // A possible copy must not mistake a slow cluster for one that has moved.
+    const timeoutMs = this.#waiting?.cause === "unlisted-cluster" ? silenceMs : startCheckMs;
+    const found = await this.#contacts.surveyCluster(timeoutMs, clusterId, hexId(identity.memberId));
     const hellos = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(hellos);
     if (this.#refusal !== undefined) return this.#refusal;
     const obstacle =
-      this.#strangerObstacle(found) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
+      (await this.#strangerObstacle(found)) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
     // A peer with the id of this member has another history.
@@ -467,13 +471,13 @@ export class ManagedNode {
     return [...answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
   }
 
-  #strangerObstacle(found: Survey): Waiting | undefined {
+  async #strangerObstacle(found: Survey): Promise<Waiting | undefined> {
     const { note } = this.#volume;
     const ties =
       note.member === undefined
         ? tiesOfEmpty(this.#contacts.isRecognized, found)
         : tiesOfData(note, { ...this.#options, incarnation: this.#incarnation }, found);
-    return ties && strangerObstacle(ties);
+    return ties && this.#strangerCheck.obstacle(ties);
   }
 
   /** Two processes with one member id would evict each other, and each would seem to have lost what the other wrote. */
@@ -539,7 +543,7 @@ export class ManagedNode {
     }
     const isRunning = hasRunningMember(found);
     if (isEmpty && !isRunning) return this.#forming.advance(found);
-    const stranger = isRunning ? this.#strangerObstacle(found) : undefined;
+    const stranger = isRunning ? await this.#strangerObstacle(found) : undefined;
     if (stranger !== undefined) return stranger;
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
     const waiting = isRunning

@@ -158,6 +158,7 @@ export async function supervise(
     const members = list.map((one) => ({
       name: one.ID === member.id ? name : one.name,
       peerUrls: one.peerURLs,
+      ...(one.isLearner && { isLearner: true }),
     }));
     contacts.members = members;
     // On a full disk, the note may not name the member yet.

@@ -105,7 +105,7 @@ export class Contacts {
    * Asks `--peers`, the stored members, the founders that this volume has promised, and the members that have announced
    * themselves. `timeoutMs` limits discovery, and then the requests. With `memberId`, they say what they know of that member.
    */
-  async survey(timeoutMs: number, memberId?: string): Promise<Survey> {
+  async survey(timeoutMs: number, memberId?: string, moreUrls: readonly string[] = []): Promise<Survey> {
     const { name, isRenamed } = this.options;
     const { members, founded, promise, volumeId } = this.volume.note;
     // The original of a copy runs at the stored address, which --peers may not list.
@@ -116,8 +116,21 @@ export class Contacts {
     );
     const others = (this.members ?? members)?.filter((one) => one.name !== name || mayBeCopy);
     const announcers = this.#announcers().filter((url) => url !== undefined);
-    const urls = [...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]!), ...announcers];
+    const urls = [
+      ...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]!),
+      ...announcers,
+      ...moreUrls,
+    ];
     return { ...(await survey(this.io, timeoutMs, urls, memberId)), announcers };
+  }
+
+  /** Also asks at the addresses that the cluster has registered since this volume last ran. Its own member may have moved there. */
+  async surveyCluster(timeoutMs: number, clusterId: string, memberId: string): Promise<Survey> {
+    const found = await this.survey(timeoutMs, memberId);
+    const unasked = [...found.answers.values()]
+      .flatMap(({ cluster }) => (cluster?.id === clusterId ? cluster.voterUrls : []))
+      .filter((url) => !found.answers.has(url) && !found.failures.has(url));
+    return unasked.length === 0 ? found : this.survey(timeoutMs, memberId, unasked);
   }
 }
 

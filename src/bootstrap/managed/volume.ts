@@ -40,12 +40,20 @@ const NoteShape = Type.Object({
       name: Type.String(),
       /** The host on which it last started. Absent up to release 0.6.0. */
       hostName: Type.Optional(Type.String()),
+      /** The `--peers` with which it last started. Absent up to release 0.6.0. */
+      peers: Type.Optional(Type.String()),
       walDirectory: Type.Optional(Type.String()),
     }),
   ),
   /** The members of its cluster when it last ran, including itself. Absent up to release 0.5.0. */
   members: Type.Optional(
-    Type.Array(Type.Object({ name: Type.String(), peerUrls: Type.Array(Type.String()) })),
+    Type.Array(
+      Type.Object({
+        name: Type.String(),
+        peerUrls: Type.Array(Type.String()),
+        isLearner: Type.Optional(Type.Boolean()),
+      }),
+    ),
   ),
   /** True if that member has joined in managed mode. */
   wasAdmitted: Type.Optional(Type.Boolean()),

@@ -16,9 +16,10 @@ function copy(cluster: ReadmeCluster, from: string, to: string): void {
   cpSync(cluster.on(from).home, cluster.on(to).home, { recursive: true });
 }
 
+const decided = /lists no|admitted as a learner|opened the state database|cannot add/;
+
 /** Waits until the machine has decided, and expects that it stays out with a message that contains `text`. */
 async function expectStaysOut(cluster: ReadmeCluster, name: string, text: string): Promise<void> {
-  const decided = /lists no|admitted as a learner|opened the state database|cannot add/;
   await eventually(async () => expect(cluster.on(name).log()).toMatch(decided));
   expect(cluster.on(name).log()).toContain(text);
   await cluster.untilWaiting(name, text);
@@ -43,12 +44,46 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
   cluster.on("db-4").start(withPeers("db-1", "db-2", "db-4") + flags);
   const moved = `${ids["db-3"]}, started, db-3, https://db-4:2380`;
   await eventually(async () => expect(await cluster.keelson("ctl member list")).toContain(moved));
+
+  // The old machine must not wait for a repair, by which it would later take the member back.
+  cluster.on("db-3").start(readmeCommand);
+  await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
 }
 
 machineTest("a copy that starts first waits until --peers lists a current member", 5, startCopyFirst);
 
 machineTest("a copy waits although --name is the same", 5, (cluster) =>
   startCopyFirst(cluster, " --name db-3"),
+);
+
+/** As on Debian, the machine resolves its host name to itself. */
+async function rename(machine: Machine, hostName: string): Promise<void> {
+  await machine.setHostName(hostName);
+  await machine.run(`printf '127.0.0.1 localhost\\n127.0.1.1 ${hostName}\\n' > /etc/hosts`);
+}
+
+machineTest(
+  "a clone with the original's host name waits, but the original starts with the same flags",
+  5,
+  async (cluster) => {
+    await cluster.start();
+    const ids = await cluster.untilVoters(founders);
+    await cluster.on("db-3").stop();
+    copy(cluster, "db-3", "db-4");
+    const clone = cluster.on("db-4");
+    await rename(clone, "db-3");
+    const command = withPeers("db-3", "db-5");
+    clone.start(command);
+    await eventually(async () => expect(clone.log()).toMatch(decided));
+    // Its certificate is for db-3, and that name leads to it only on its own machine.
+    const status = await clone.run(
+      "keelson status --cluster-secret-file cluster.secret --endpoints https://db-3:2379 2>&1 || :",
+    );
+    expect(status).toContain("this may be a copy of db-3");
+    cluster.on("db-3").start(command);
+    await eventually(async () => expect(await cluster.get("db-3", "/readyz")).toBe("ok\n"));
+    expect(await cluster.untilVoters(founders)).toEqual(ids);
+  },
 );
 
 machineTest(
@@ -116,10 +151,8 @@ async function moveTwoMembers(cluster: ReadmeCluster, isByAddress: boolean): Pro
     const machine = cluster.on(name);
     await machine.stop();
     await changeAddress(machine, address);
-    // As on Debian. DNS has only the old address, and does not know the new name.
-    const hostName = isByAddress ? name : `new-${name}`;
-    await machine.setHostName(hostName);
-    await machine.run(`printf '127.0.0.1 localhost\\n127.0.1.1 ${hostName}\\n' > /etc/hosts`);
+    // DNS has only the old address, and does not know the new name.
+    await rename(machine, isByAddress ? name : `new-${name}`);
     machine.start(command);
     await eventually(async () => expect(machine.log()).toContain("updated this member's peer URLs"));
     const listed = await cluster.get("db-1", "/api/v1/members");

@@ -122,14 +122,16 @@ export async function checkSameMembers(world: World, mistake: string, before: st
   );
 }
 
-/** The copy has another name, and its `--peers` lists only itself. */
+/** The copy's `--peers` lists only itself. It tries its own name, and then that of the original. */
 async function startCopyFirst(world: World, original: ClusterMember, copy: ClusterMember): Promise<void> {
   const { members, journal } = world;
   await members.stop(original);
-  await members.launch(copy);
-  const state = await members.reaches(copy, /^ok$|may be a cop/);
-  journal.check("mistake has no effect", state === "ok" ? [`a copy of ${original.name} has joined`] : []);
-  await members.stop(copy);
+  for (const { name } of [copy, original]) {
+    await members.launch(copy, [`--name=${name}`]);
+    const state = await members.reaches(copy, /^ok$|may be a cop/);
+    journal.check("mistake has no effect", state === "ok" ? [`a copy of ${original.name} has joined`] : []);
+    await members.stop(copy);
+  }
   await members.launch(original);
   await world.settle();
 }
