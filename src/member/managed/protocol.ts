@@ -15,7 +15,7 @@ export const waitReasons = [
   "catching-up",
   /** `--wal-dir` or `--force-new-cluster-on` does not match the data directory. */
   "configuration",
-  /** `--peers` cannot be resolved, or does not include this member. */
+  /** `--peers` cannot be resolved, does not include this member, or lists no current member. */
   "discovery",
   /** The data directory is full, not writable, or too small for a repair. */
   "disk",
