@@ -898,7 +898,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "set-aside-deleted-by-learner",
     what: "old data is deleted before its member is a voter again",
-    seed: 162,
+    seed: 516,
     managed: true,
     patches: [
       { file: "src/bootstrap/managed/supervision.ts", find: " || !isVoter", replace: "" },
@@ -927,7 +927,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "answering-voter-counts",
     what: "a voter counts for the quorum because it answers, although it cannot sync a write",
-    seed: 6,
+    seed: 49,
     seconds: 60,
     managed: true,
     patches: [
@@ -942,7 +942,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: "former-members-not-told",
     what: "a removed machine is not told that its cluster exists, and forms another one after a wipe",
-    seed: 96,
+    seed: 326,
     seconds: 60,
     managed: true,
     patches: [
