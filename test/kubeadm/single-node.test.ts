@@ -53,7 +53,7 @@ async function changeImage(
   const pauseMs = workload.longestPauseMs(sinceMs);
   logStep(`the change of the image paused writes for ${pauseMs} ms`);
   expect(pauseMs).toBeLessThan(pauseMsMax);
-  // The sign of a kubelet that was delayed by an aborted container. It does not depend on the machine's speed.
+  // The kubelet logs this when an aborted container delays its startup, even if the pause stays below the limit.
   expect(
     node
       .read("/var/log/kubelet.log")
@@ -65,7 +65,7 @@ async function changeImage(
   expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
 }
 
-/** As after a block whose shell was killed. */
+/** Adds the firewall rule that the migration leaves behind if its shell is killed. */
 const leaveRejectRule = (node: Node) =>
   node.run(". /etc/kubernetes/keelson/common.sh; iptables -w -I $reject");
 

@@ -38,19 +38,19 @@ interface Place {
   readonly hostName?: string;
   readonly advertised?: string;
   readonly members?: readonly string[];
-  /** `--peers`, if it has changed since the last start. */
+  /** The value of `--peers`. The previous start used "old". */
   readonly peers?: string;
   /** Whether the other members reach this process at db-3's address. */
   readonly isReached?: boolean;
   readonly isSoleVoter?: boolean;
 }
 
-/** It has the original's host name, and therefore advertises its URL. */
+/** A clone that keeps db-3's host name, and therefore advertises db-3's peer URL. */
 const clone: Place = { hostName: "db-3", advertised: "db-3", peers: "changed" };
 
 const allMoved = surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer });
 
-/** Returns a function that asks one check at a given time. */
+/** Wraps a `StrangerCheck` with a fake clock, which each call sets. */
 function checkOf(isReached = false) {
   let nowMs = 0;
   const check = new StrangerCheck(self.incarnation, {
@@ -63,7 +63,7 @@ function checkOf(isReached = false) {
   };
 }
 
-/** The ties of db-3's data, by default on the machine `new`. */
+/** Calls `tiesOfData` for db-3's data directory. The default host name is "new". */
 function tiesOf(survey: Survey, place: Place = {}): Ties {
   const { hostName = "new", advertised = "new", members = names, peers = "old", isSoleVoter = false } = place;
   const note = {
@@ -79,7 +79,7 @@ function tiesOf(survey: Survey, place: Place = {}): Ties {
   return tiesOfData(note, own, survey)!;
 }
 
-/** Whether it starts, at once or after the silence. */
+/** Whether db-3 may start, immediately or after `silenceMs`. */
 async function starts(survey: Survey, place: Place) {
   const [check, ties] = [checkOf(place.isReached), tiesOf(survey, place)];
   return (await check(0, ties)) === undefined || (await check(silenceMs, ties)) === undefined;
@@ -138,14 +138,14 @@ test.each<[string, Survey, Place?]>([
 test("a cluster counts as renumbered only after an unbroken silence", async () => {
   const check = checkOf();
   const besideOriginal = surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer, "db-1": running });
-  expect((await check(0, tiesOf(allMoved)))?.message).toContain("all members seem to have moved");
+  expect((await check(0, tiesOf(allMoved)))?.message).toContain("all members have new addresses");
   expect(await check(silenceMs - 1, tiesOf(besideOriginal))).toBeDefined();
   expect(await check(silenceMs, tiesOf(allMoved))).toBeDefined();
   expect(await check(2 * silenceMs, tiesOf(allMoved))).toBeUndefined();
 });
 
 test.each([
-  ["the members that were at http://db-1:2380 are missing", surveyOf("new,peer,last", { peer: movedPeer })],
+  ["Members not found: http://db-1:2380", surveyOf("new,peer,last", { peer: movedPeer })],
   ["cannot be resolved: no record", { ...surveyOf("", { "db-1": running }), problem: "no record" }],
 ])("the reason for waiting says: %s", async (text, survey) => {
   expect((await checkOf()(0, tiesOf(survey)))?.message).toContain(text);

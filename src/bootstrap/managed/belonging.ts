@@ -9,28 +9,28 @@ import type { Hello } from "./messages";
 import type { Addressee, Survey } from "./survey";
 import type { VolumeNote } from "./volume";
 
-/** For this long, no member may respond at its old address before a cluster counts as renumbered. It exceeds a DNS timeout. */
+/** How long all stored peer URLs must be unreachable before the cluster counts as renumbered. Longer than a DNS timeout. */
 export const silenceMs = 10_000;
 
 /** What ties a machine to a cluster. */
 export interface Ties {
   /** The member whose data it has. Undefined if it is empty, and the cluster has announced itself. */
   readonly dataOf: Addressee | undefined;
-  /** Whether its own name, address and flags show that it is the machine that the cluster knows. */
+  /** True if the machine's name or address matches the cluster's record. With data, `--peers` must also be unchanged. */
   readonly isRecognized: boolean;
   /** Whether `--peers` has the address of a current member. */
   readonly listsMember: boolean;
   /** Where the cluster responds, not counting the addresses that only `--peers` has. */
   readonly livesAt: readonly string[];
   readonly isSoleVoter: boolean;
-  /** The other voters to whose data `--peers` does not lead. Copies of only some could outvote the other originals. */
+  /** Voters not found through `--peers`. Renumbering requires all, because a copied majority could outvote an original. */
   readonly missingVoters: readonly Addressee[];
   /** Why `--peers` could not be resolved. */
   readonly problem: string | undefined;
 }
 
 export class StrangerCheck {
-  /** Since when no member has responded at a stored address. */
+  /** When all stored peer URLs became unreachable. Undefined while a member responds at one. */
   #silentSinceMs: number | undefined;
 
   constructor(
@@ -71,20 +71,19 @@ const reusedText = (livesAt: readonly string[]): string =>
   "current members. To join that cluster, list one. To form a new cluster, use another cluster secret or peer port";
 
 function copyText({ name, peerUrl }: Addressee, { livesAt, missingVoters, problem }: Ties): string {
-  const doubt = `this may be a copy of ${name}: no other member has reached it at ${peerUrl}`;
-  if (problem !== undefined) return `${doubt}, and --peers cannot be resolved: ${problem}`;
-  const isSilent = livesAt.length === 0;
-  if (isSilent && missingVoters.length === 0)
-    return `all members seem to have moved; ${name} starts when none has responded at its old address for ${silenceMs / 1_000} s`;
-  const missing = missingVoters.map((one) => one.peerUrl).join(", ");
-  const renumbering =
-    ` If all members have moved, list their new addresses, and start all of them; the members that were at ${missing} ` +
-    "are missing. If one of those is lost, list its old address.";
-  const cluster = isSilent ? "its cluster" : `the cluster at ${livesAt.join(", ")}`;
+  const summary = `this data directory may be a copy of ${name}: could not confirm its peer URL ${peerUrl}`;
+  if (problem !== undefined) return `${summary}, and --peers cannot be resolved: ${problem}`;
+  const remedies =
+    `To start it as ${name}, add another member to --peers. To create a separate cluster, run ` +
+    "`keelson snapshot restore` on the data directory";
+  if (livesAt.length > 0)
+    return `${summary}, and --peers lists no current member of the cluster at ${livesAt.join(", ")}. ${remedies}`;
+  if (missingVoters.length === 0)
+    return `all members have new addresses; waiting until their previous addresses have been unreachable for ${silenceMs / 1_000} s`;
   return (
-    `${doubt}, and --peers lists no current member of ${cluster}. ` +
-    `If this is the real ${name}, add another member to --peers.${isSilent ? renumbering : ""} To start a separate ` +
-    "cluster from a copy, run `keelson snapshot restore` on its data directory"
+    `${summary}, and --peers lists no current member. ${remedies}. If all members have moved, list their new ` +
+    "addresses and start them; for a member that has failed permanently, list its previous address. " +
+    `Members not found: ${missingVoters.map((one) => one.peerUrl).join(", ")}`
   );
 }
 
@@ -100,7 +99,7 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
   if (member === undefined || own === undefined) return undefined;
   const isOnOwnHost = member.hostName === undefined ? !self.isRenamed : member.hostName === self.hostName;
   const keepsNames = isOnOwnHost && self.name === member.name;
-  // A clone may keep its host name, and resolve it to itself. Only its new `--peers` then sets it apart.
+  // A clone may keep the host name and resolve it locally, so a changed `--peers` can be the only difference.
   const keepsPeers = member.peers === undefined || member.peers === self.peers;
   // Neither test is enough alone: a copy may keep the original's flags, or resolve its name in a copied /etc/hosts.
   const ownUrl = own.peerUrls[0]!;
@@ -116,7 +115,7 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
   const listed = [...answersAt(survey.discovered, survey, hasSameCluster).values()];
   // A member that runs at a new address has passed this check itself, so the cluster continues there.
   const listsMovedMember = living.size === 0 && listed.some(runsMember);
-  // In a clone's list, the original's name means the clone.
+  // Ignore the member's own URL in a changed `--peers`: a clone with the same host name would list it too.
   const discovered = survey.discovered.filter((url) => keepsPeers || url !== ownUrl);
   const voters = stored
     .filter((one) => one !== own && one.isLearner !== true)
@@ -128,7 +127,7 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
     listsMember: listsMovedMember || listsAnyOf(living, storedUrls, { ...survey, discovered }),
     livesAt: [...living.keys()],
     isSoleVoter: voters.length === 0,
-    // They are counted, because a list from just after a member was added lacks its name.
+    // Compare counts first, because a recently added member may be stored without a name.
     missingVoters:
       listedNames.size >= voters.length ? [] : voters.filter(({ name }) => !listedNames.has(name)),
     problem: survey.problem,

@@ -40,7 +40,7 @@ export async function isReachedAt(
   return reached.length === 0 ? undefined : reached.every((incarnation) => incarnation === self.incarnation);
 }
 
-/** For each witness that responds, the process that it has reached at `url`, if any. */
+/** Asks each witness to connect to `url`. Returns one entry per response: the incarnation found there, or undefined. */
 export async function incarnationsAt(
   url: string,
   witnessUrls: readonly string[],

@@ -437,9 +437,11 @@ export class ManagedNode {
       if (forced === undefined || "reason" in forced) return forced;
       return { ...start, managed: { ...start.managed, fork: forced } };
     }
-    // A possible copy must not mistake a slow cluster for one that has moved.
-    const timeoutMs = this.#waiting?.cause === "unlisted-cluster" ? silenceMs : startCheckMs;
-    const found = await this.#contacts.surveyCluster(timeoutMs, clusterId, hexId(identity.memberId));
+    const found = await this.#contacts.surveyCluster(
+      this.#startCheckTimeoutMs(),
+      clusterId,
+      hexId(identity.memberId),
+    );
     const hellos = this.#othersIn(found);
     this.#refusal = this.#duplicateAmong(hellos);
     if (this.#refusal !== undefined) return this.#refusal;
@@ -465,6 +467,11 @@ export class ManagedNode {
     });
     const acknowledged = own.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
     return { ...start, managed: { ...start.managed, acknowledged } };
+  }
+
+  /** A suspected copy uses a longer timeout, so that it does not mistake a slow cluster for a renumbered one. */
+  #startCheckTimeoutMs(): number {
+    return this.#waiting?.cause === "unlisted-cluster" ? silenceMs : startCheckMs;
   }
 
   #othersIn({ answers }: Survey): Hello[] {

@@ -124,7 +124,7 @@ export class Contacts {
     return { ...(await survey(this.io, timeoutMs, urls, memberId)), announcers };
   }
 
-  /** Also asks at the addresses that the cluster has registered since this volume last ran. Its own member may have moved there. */
+  /** Like `survey`, but also queries the voters' current peer URLs, in case this member now runs on another machine. */
   async surveyCluster(timeoutMs: number, clusterId: string, memberId: string): Promise<Survey> {
     const found = await this.survey(timeoutMs, memberId);
     const unasked = [...found.answers.values()]

@@ -40,7 +40,7 @@ const NoteShape = Type.Object({
       name: Type.String(),
       /** The host on which it last started. Absent up to release 0.6.0. */
       hostName: Type.Optional(Type.String()),
-      /** The `--peers` with which it last started. Absent up to release 0.6.0. */
+      /** The value of `--peers` at the member's last start. Absent up to release 0.6.0. */
       peers: Type.Optional(Type.String()),
       walDirectory: Type.Optional(Type.String()),
     }),

@@ -33,7 +33,7 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
   await cluster.on("db-3").stop();
   copy(cluster, "db-3", "db-4");
   cluster.on("db-4").start(withPeers("db-4", "db-5") + flags);
-  await expectStaysOut(cluster, "db-4", "this may be a copy of db-3");
+  await expectStaysOut(cluster, "db-4", "this data directory may be a copy of db-3");
   cluster.on("db-3").start(readmeCommand);
   expect(await cluster.untilVoters(founders)).toEqual(ids);
   expect(await cluster.keelson("ctl member list")).toBe(listed);
@@ -45,7 +45,7 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
   const moved = `${ids["db-3"]}, started, db-3, https://db-4:2380`;
   await eventually(async () => expect(await cluster.keelson("ctl member list")).toContain(moved));
 
-  // The old machine must not wait for a repair, by which it would later take the member back.
+  // The old machine must be refused as a duplicate. A repair would let it replace db-4 during an outage.
   cluster.on("db-3").start(readmeCommand);
   await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
 }
@@ -75,11 +75,11 @@ machineTest(
     const command = withPeers("db-3", "db-5");
     clone.start(command);
     await eventually(async () => expect(clone.log()).toMatch(decided));
-    // Its certificate is for db-3, and that name leads to it only on its own machine.
+    // Run this on the clone: its certificate is for db-3, which resolves to the original everywhere else.
     const status = await clone.run(
       "keelson status --cluster-secret-file cluster.secret --endpoints https://db-3:2379 2>&1 || :",
     );
-    expect(status).toContain("this may be a copy of db-3");
+    expect(status).toContain("this data directory may be a copy of db-3");
     cluster.on("db-3").start(command);
     await eventually(async () => expect(await cluster.get("db-3", "/readyz")).toBe("ok\n"));
     expect(await cluster.untilVoters(founders)).toEqual(ids);
@@ -97,7 +97,7 @@ machineTest(
     for (const name of ["db-1", "db-2"]) cluster.on(name).start(readmeCommand);
     await eventually(async () => expect(await cluster.get("db-1", "/readyz")).toBe("ok\n"));
     for (const name of copies) cluster.on(name).start(withPeers(...copies));
-    await expectStaysOut(cluster, "db-6", "this may be a copy of db-3");
+    await expectStaysOut(cluster, "db-6", "this data directory may be a copy of db-3");
 
     for (const name of [...copies, "db-1", "db-2"]) await cluster.on(name).stop();
     // Alone, it cannot tell a renumbered cluster from one that is cut off.

@@ -122,7 +122,7 @@ export async function checkSameMembers(world: World, mistake: string, before: st
   );
 }
 
-/** The copy's `--peers` lists only itself. It tries its own name, and then that of the original. */
+/** Starts the copy while the original is stopped, once with each `--name`. Its `--peers` lists only itself. */
 async function startCopyFirst(world: World, original: ClusterMember, copy: ClusterMember): Promise<void> {
   const { members, journal } = world;
   await members.stop(original);
