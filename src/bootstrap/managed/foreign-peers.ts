@@ -23,10 +23,10 @@ const namesOf = (peers: readonly Hello[]): string[] => [...new Set(peers.map(({ 
 const finding = (names: readonly string[]) =>
   `data on ${names.join(", ")} belongs to another cluster or history`;
 
-const cannotJoin = (name: string): Waiting => ({
+const cannotJoin = ([label, name]: readonly [string, string]): Waiting => ({
   reason: "other-cluster",
   member: name,
-  message: `${name} is running, but cannot join this cluster with the data that it has`,
+  message: `${label} is running, but cannot join this cluster with the data that it has`,
 });
 
 export const foreignWaiting = (names: readonly string[]): Waiting => ({
@@ -128,19 +128,29 @@ export class ForeignPeers {
     this.#isComplete =
       isConfirmed && (incompleteness(found) === undefined || (hasAll && found.problem === undefined));
     this.#checkedAtMs = this.clock.monotonicMs();
-    member.managed.foreignPeers = found.failures.size > 0 ? [] : namesOf(this.#foreign).map(cannotJoin);
+    member.managed.foreignPeers = found.failures.size > 0 ? [] : [...this.#namesByLabel()].map(cannotJoin);
   }
 
   condition(): Condition {
     if (this.#checkedAtMs === undefined)
       return notChecked(conditionName, "The peers have not been checked yet.");
     if (this.#foreign.length > 0)
-      return failed(conditionName, `The ${finding(namesOf(this.#foreign))}.`, `${remedy}.`);
+      return failed(conditionName, `The ${finding([...this.#namesByLabel().keys()])}.`, `${remedy}.`);
     const ageMs = this.clock.monotonicMs() - this.#checkedAtMs;
     if (ageMs > overdueMs) return overdue(conditionName, "The peers have not been checked recently.", ageMs);
     return this.#isComplete
       ? verified(conditionName, "No peer belongs to another cluster.", ageMs)
       : notChecked(conditionName, "Not all addresses in --peers could be checked.");
+  }
+
+  /** Labels the foreign peers for messages. A copy of a member also gets its URL, or its name would suggest the original. */
+  #namesByLabel(): Map<string, string> {
+    const members = this.member.state.cluster.members();
+    const entries = this.#foreign.map(({ name, peerUrls }): [string, string] => {
+      const isAmbiguous = members.some((one) => one.name === name && !one.peerURLs.includes(peerUrls[0]!));
+      return [isAmbiguous ? `${name} at ${peerUrls[0]}` : name, name];
+    });
+    return new Map(entries.sort(([a], [b]) => (a < b ? -1 : 1)));
   }
 
   /** Restores of one snapshot share the cluster id, and the id of their first member. */

@@ -106,6 +106,15 @@ machineTest(
     for (const name of ["db-4", "db-5"]) cluster.on(name).start(withPeers(...copies));
     for (const name of copies)
       await eventually(async () => expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("hello"));
+
+    // If the originals return, their status must identify the copies by address, because the names are the same.
+    await eventually(async () =>
+      expect(await cluster.get("db-4", "/api/v1/members")).not.toMatch(/db-[123]:2380/),
+    );
+    for (const name of founders) cluster.on(name).start(readmeCommand);
+    await eventually(async () =>
+      expect(await cluster.keelson("status")).toMatch(/The data on db-\d at https:\/\/db-[456]:2380/),
+    );
   },
 );
 
