@@ -1,10 +1,10 @@
 /**
- * Replays deletions of records that the backup omits, such as session keys. Below `digestLevel`, a deletion advanced the
+ * Replays deletions of records that the backup omits, such as session keys. Below `exactReplayLevel`, a deletion advanced the
  * version counter of all records only if its record existed, and later conditional changes depend on that counter.
  * Members proposed to delete only records that they had, so the first deletion of an unknown record has succeeded,
  * unless it repeats one from just before the backup. The versions that later changes expect reveal such a repeat.
  */
-import { digestLevel } from "../base/feature-level";
+import { exactReplayLevel } from "../base/feature-level";
 import type { Command, RecordChange } from "../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../state/state-machine";
 import { UnusableBackup } from "./import-backup";
@@ -53,10 +53,10 @@ export class OmittedRecords {
     // The archive gives every change of a session key an empty value. Only deletions expect a version.
     const isDeletion = value === undefined || (value === "" && (change.ifVersion ?? 0n) > 0n);
     if (!isDeletion) return command;
-    const isInferred = !isKnown && command.version < digestLevel && this.repeats-- <= 0;
+    const isInferred = !isKnown && command.version < exactReplayLevel && this.repeats-- <= 0;
     if (isInferred && command.proposedAtMs < this.backup.takenAtMs + repeatWindowMs)
       this.#doubts.push(this.state.namedRecords.version);
-    const version = isInferred ? digestLevel : command.version;
+    const version = isInferred ? exactReplayLevel : command.version;
     return { ...command, version, operation: { case: "record", value: deletion } };
   }
 

@@ -9,7 +9,7 @@ import {
 } from "../proto/gen/etcd/rpc_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { encodeRecord } from "../state/mvcc/record";
-import { accountingLevel, digestLevel } from "../base/feature-level";
+import { digestLevel, exactReplayLevel } from "../base/feature-level";
 import { NamedRecords } from "../state/database/named-records";
 import { storedKinds } from "../state/stored-kinds";
 import { SeededRng } from "../base/rng";
@@ -182,7 +182,9 @@ const omittedKinds = storedKinds
   .flatMap((kind) => (kind.layout === "record" ? [kind.id] : []));
 
 test.each(
-  omittedKinds.flatMap((kind) => [accountingLevel, digestLevel].map((level) => [kind, level] as const)),
+  omittedKinds.flatMap((kind) =>
+    [exactReplayLevel - 1, exactReplayLevel].map((level) => [kind, level] as const),
+  ),
 )(
   "changes of %s records, which backups omit, replay as they were applied at level %d",
   async (kind, version) => {
@@ -200,7 +202,7 @@ test.each(
       if (kind !== "session-key") change("b");
       change("c", { ifVersion: 6n });
     }
-    if (version >= digestLevel) change("gone", { ifVersion: 4n });
+    if (version >= exactReplayLevel) change("gone", { ifVersion: 4n });
     await runner.archive(false);
     expect(await restored(cluster, {})).toEqual(contentOf(cluster.state));
   },
@@ -216,7 +218,7 @@ test.each(
     const cluster = new TestCluster();
     const runner = cluster.elect(archiving);
     const apply = (operation: NonNullable<CommandInit["operation"]>) =>
-      cluster.apply({ version: accountingLevel, operation });
+      cluster.apply({ version: exactReplayLevel - 1, operation });
     const key = { kind: "session-key", name: "a" };
     apply({ case: "record", value: { ...key, value: "secret" } });
     // In these two cases, only the log of an earlier backup shows whether the deletion was a repeat.
@@ -238,7 +240,7 @@ test.each(
       apply({ case: "record", value: record });
       change.ifVersion++;
     }
-    if (next === "the upgrade") apply({ case: "clusterVersion", value: { featureLevel: digestLevel } });
+    if (next === "the upgrade") apply({ case: "clusterVersion", value: { featureLevel: exactReplayLevel } });
     else if (next !== "a setup") apply({ case: "record", value: change });
     else apply({ case: "setup", value: { records: [change], ifAuthRevision: cluster.state.auth.revision } });
     await runner.archive(false);

@@ -5,6 +5,9 @@
  *
  * `Command.version` is the level at which a command was written. Every member applies the command by the rules of that
  * level, even if the member knows newer levels.
+ *
+ * Each constant below names one capability and the level from which it is available. Several capabilities share a level.
+ * Give a new capability its own constant, so that every comparison says what it protects.
  */
 
 /** The first release (0.1.0). */
@@ -18,25 +21,105 @@ export const timeGoesBackLevel = 2;
 export const writesForOthersLevel = 2;
 /** This level adds users, roles and permissions. Every member checks permissions (`state/auth/authorize.ts`). */
 export const usersLevel = 3;
-/** From this level, the state has named records: replicated values outside the key space (`state/database/named-records.ts`). */
+
+// Level 4 (release 0.2.0)
+
+/** The state has named records: replicated values outside the key space (`state/database/named-records.ts`). */
 export const recordsLevel = 4;
-/** From this level, a request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
+/** A request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
 export const readsWithTermLevel = 4;
-/** The level of release 0.3.0. `state/README.md` lists the commands that are applied differently from this level on. */
-export const hardeningLevel = 5;
-/** The level of release 0.4.0. `state/README.md` lists the commands that are applied differently from this level on. */
-export const accountingLevel = 6;
-/** From this level, members keep a digest of the applied entries, and compare it and their stored state. */
+/** A live migration can write into the cluster (`state/migration.ts`). */
+export const migrationLevel = 4;
+/** Users can create moments, and writes with an automatic rollback (`state/safeguards/`). */
+export const safeguardsLevel = 4;
+/** The history distinguishes a lease expiry from a client's deletion (`state/history/writers.ts`). */
+export const leaseExpiryWriterLevel = 4;
+
+// Level 5 (release 0.3.0)
+
+/** Permissions deny by default, and the commands of members are marked as such (`state/auth/authorize.ts`). */
+export const strictAuthLevel = 5;
+/** A new password ends the user's older logins (`state/auth/auth-table.ts`). */
+export const passwordRevisionsLevel = 5;
+/** A console session is valid on every member (`service/auth/shared-sessions.ts`). */
+export const sharedSessionsLevel = 5;
+/** One command changes users, roles and named records together (`state/setup.ts`). */
+export const setupLevel = 5;
+/** Prefixes and users can have quotas, and full pools keep a reserve for other users (`state/quotas/`). */
+export const quotasLevel = 5;
+/** An idempotency key belongs to its user (`state/idempotency/stored-results.ts`). */
+export const userIdempotencyLevel = 5;
+/** A transaction is refused if its response or its scans exceed a limit (`state/txn/txn-cost.ts`). */
+export const responseLimitsLevel = 5;
+/** A lease command can require that no key is attached, or that no restore has run since it was proposed. */
+export const leaseConditionsLevel = 5;
+/** The log, the database and the entries that members send each other can be compressed. */
+export const compressedDataLevel = 5;
+/** The files in the data directory can be encrypted (`member/encryption/active-key.ts`). */
+export const encryptionAtRestLevel = 5;
+/** The backup schedule can name recipients, for which backups are encrypted (`state/backup-records.ts`). */
+export const encryptedBackupsLevel = 5;
+/** The leader can add, repair and remove members automatically (`member/managed/controller.ts`). */
+export const managedModeLevel = 5;
+/** The leader transfers leadership to a member with a higher priority (`member/membership/leader-priority.ts`). */
+export const leaderPriorityLevel = 5;
+/** A member can relay a call to the other members (`service/relay.ts`). */
+export const relayedCallsLevel = 5;
+/** The cluster can have a name and a color (`state/label-record.ts`). */
+export const clusterLabelLevel = 5;
+/** The cluster reports the version of etcd that this build implements (`member/membership/feature-level.ts`). */
+export const currentEtcdVersionLevel = 5;
+/** The database gets the format number `guardedFormat`. */
+export const guardedFormatLevel = 5;
+
+// Level 6 (release 0.4.0)
+
+/** The cluster stores issuers, and a command carries the subject of its token (`state/auth/auth-table.ts`). */
+export const singleSignOnLevel = 6;
+/** Byte quotas also count the versions that rollbacks save, and long deleted keys (`state/quotas/growth.ts`). */
+export const retainedBytesLevel = 6;
+/** A restore with users can keep authentication enabled (`member/restore/coordinator.ts`). */
+export const restoreKeepsAuthLevel = 6;
+/** Operators can rotate the data keys (`service/data-key-rotation.ts`). */
+export const dataKeyRotationLevel = 6;
+
+// Level 7 (release 0.5.0)
+
+/** Members keep a digest of the applied entries, and compare it (`state/digest.ts`). */
 export const digestLevel = 7;
-/** From this level, every leader honors the members that were added or removed by name (`member/managed/named-change.ts`). */
+/** Members compare their stored state, and managed mode repairs one that differs (`member/agreement/`). */
+export const storedComparisonLevel = 7;
+/** Every leader honors the members that were added or removed by name (`member/managed/named-change.ts`). */
 export const namedMembersLevel = 7;
+/** A user's credentials can be revoked, and stay revoked after a restore or migration (`state/auth/generations.ts`). */
+export const revocationLevel = 7;
+/** Login tokens are part of the replicated state (`state/auth/token-table.ts`). */
+export const durableTokensLevel = 7;
+/** A member retries a write that was refused only because of an unrelated change of access (`member/member.ts`). */
+export const authRetryLevel = 7;
+/** An issuer can list the scopes that the console requests (`service/setup/sections/issuers.ts`). */
+export const issuerScopesLevel = 7;
+/** The cluster records what the setup file last contained, and the access that it granted (`service/setup/`). */
+export const setupBaselineLevel = 7;
+/** Applying an entry depends on nothing that a backup omits (`backup/omitted-records.ts`). */
+export const exactReplayLevel = 7;
+/** The cluster records verifications and trial restores of its backups (`service/backups/verifier.ts`). */
+export const backupVerificationLevel = 7;
+/** An online restore can install a replayed database without converting it (`service/backups/backups.ts`). */
+export const replayedDatabaseLevel = 7;
+/** A live migration can erase its target and start again (`service/rpc/migration.ts`). */
+export const migrationResetLevel = 7;
+/** The quota allowance that a database inherited can end (`member/housekeeping/conversion.ts`). */
+export const allowanceEndLevel = 7;
+/** A member repeats its checks on request, before another is reported safe to stop (`service/status/stop-check.ts`). */
+export const stopRecheckLevel = 7;
 
 /**
- * The format number that a database gets once its cluster has reached `hardeningLevel`. The schema is that of format 2.
+ * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.
  * The number alone makes older releases refuse the database: 0.1.0 does not read the feature level, and would serve all keys
  * without authentication.
  */
-export const hardeningFormat = 3;
+export const guardedFormat = 3;
 
 /** The newest level that this build knows. */
 export const newestLevel = 7;

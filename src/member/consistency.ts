@@ -10,7 +10,7 @@
 import { Type } from "@sinclair/typebox";
 import { isMajority } from "../base/domain/majority";
 import { isRefusal, refuse } from "../base/errors";
-import { digestLevel } from "../base/feature-level";
+import { storedComparisonLevel } from "../base/feature-level";
 import { hexId, type MemberId, type Revision } from "../base/ids";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import type { Fence } from "./agreement/fence";
@@ -226,7 +226,8 @@ export class Consistency {
   /** Whether the deviants are fenced. That takes a majority of the voters, while an alarm also counts learners. */
   #fences(verdict: Verdict, hashes: readonly MemberHash[]): boolean {
     const { member, isManaged } = this.parts;
-    if (!isManaged || member.state.featureLevel < digestLevel || verdict.kind !== "deviants") return false;
+    if (!isManaged || member.state.featureLevel < storedComparisonLevel || verdict.kind !== "deviants")
+      return false;
     const { voters } = member.state.cluster.configuration();
     return majorityAgrees(
       hashes.filter(({ id }) => voters.includes(id) && !verdict.ids.includes(id)),

@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
 import { World } from "../../test/sim/world";
-import { hardeningLevel } from "../base/feature-level";
+import { compressedDataLevel } from "../base/feature-level";
 import { PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Member } from "./member";
 import type { WorkObserver } from "./work-observer";
@@ -18,9 +18,9 @@ function put(world: World, member: Member): void {
 }
 
 test.each([
-  [true, hardeningLevel, true],
-  [true, hardeningLevel - 1, false],
-  [false, hardeningLevel, false],
+  [true, compressedDataLevel, true],
+  [true, compressedDataLevel - 1, false],
+  [false, compressedDataLevel, false],
 ])(
   "with compression %p at feature level %d, the log is compressed: %p",
   (compression, newestLevel, expected) => {

@@ -4,7 +4,7 @@
  * through the member.
  */
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
-import { digestLevel, newestLevel } from "../base/feature-level";
+import { authRetryLevel, newestLevel } from "../base/feature-level";
 import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
 import type { Ports } from "./ports";
@@ -238,7 +238,7 @@ export class Member {
   /** Whether the login is still valid after the changes since `authRevision`. etcd's Go client would retry, but others fail. */
   #mayRetry({ caller, canceled }: Author, authRevision: bigint): boolean {
     const { auth, featureLevel } = this.state;
-    if (this.options.retriesAfterAuthChange !== true || featureLevel < digestLevel || canceled === true)
+    if (this.options.retriesAfterAuthChange !== true || featureLevel < authRetryLevel || canceled === true)
       return false;
     if (caller.subject !== undefined && authRevision < auth.issuersRevision) return false;
     return (caller.authRevision ?? 0n) > authRevision && auth.passwordRevisionOf(caller.user) <= authRevision;

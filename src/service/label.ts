@@ -8,7 +8,7 @@ import {
   labelColors,
 } from "../base/domain/cluster-label";
 import { refuse } from "../base/errors";
-import { hardeningLevel } from "../base/feature-level";
+import { clusterLabelLevel } from "../base/feature-level";
 import type { MemberWith } from "../member/member";
 import { labelIn, labelKind, labelRecordName } from "../state/label-record";
 import { checkRoot } from "./auth/permissions";
@@ -31,7 +31,7 @@ export class LabelService {
   async set(name: string, color: LabelColor | undefined, call: Call): Promise<ClusterLabel> {
     assert(faultOfLabelName(name) === undefined, "the cluster name must be validated by the caller");
     checkRoot(this.member, call);
-    if (!(await this.member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
+    if (!(await this.member.reachesLevel(clusterLabelLevel))) throw refuse("olderMembers");
     const label = { name, color: color ?? (await this.get())?.color ?? labelColors[0] };
     await this.#records.put(labelKind, labelRecordName, label, call);
     return label;

@@ -3,7 +3,7 @@
  * balancer the next request may arrive at any member, so the id of each such item begins with that of its member.
  */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
-import { hardeningLevel } from "../base/feature-level";
+import { relayedCallsLevel } from "../base/feature-level";
 import { hex16, type MemberId } from "../base/ids";
 import type { MemberWith } from "../member/member";
 import { PeerCallError } from "../member/requests/peer-calls";
@@ -34,7 +34,7 @@ export class Relay {
   /** The other members that have started. None while the cluster may contain older releases, which lack these calls. */
   others(): OtherMember[] {
     const { state, id } = this.member;
-    if (state.featureLevel < hardeningLevel) return [];
+    if (state.featureLevel < relayedCallsLevel) return [];
     const others = state.cluster.members().filter(({ ID, name }) => ID !== id && name !== "");
     return others.map(({ ID, name }) => ({ id: ID, name }));
   }

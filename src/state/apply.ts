@@ -5,7 +5,7 @@
 import { assert } from "../base/assert";
 import { toBinaryString } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
-import { hardeningLevel } from "../base/feature-level";
+import { quotasLevel } from "../base/feature-level";
 import type { Term } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import {
@@ -265,7 +265,7 @@ function grant(
   if (leases.get(id) !== undefined) return refused(store, "leaseExist");
   const ttlSeconds = Math.max(1, Number(ttl));
   leases.grant(id, ttlSeconds);
-  const hasQuota = version >= hardeningLevel && quotas.get({ kind: "user", name: user }) !== undefined;
+  const hasQuota = version >= quotasLevel && quotas.get({ kind: "user", name: user }) !== undefined;
   leaseOwners.granted(id, hasQuota ? user : undefined);
   return { kind: "lease-grant", revision: store.revision, id, ttlSeconds };
 }

@@ -38,7 +38,7 @@ const StoredScheduleShape = Type.Object({
   isOffInDoubt: optional(Type.Boolean()),
   /**
    * The age public keys to which backups are encrypted. They are outside `schedule`, so that replacing or removing the
-   * schedule does not turn encryption off. They are set only from `hardeningLevel` on, because an older leader would
+   * schedule does not turn encryption off. They are set only from `encryptedBackupsLevel` on, because an older leader would
    * ignore them.
    */
   recipients: optional(Type.Array(Type.String())),
@@ -170,7 +170,7 @@ export type Verifications = JsonOf<typeof VerificationsShape>;
 /** The name of the only record of `verificationsKind`. */
 export const verificationsName = "destinations";
 
-/** Written from `digestLevel` on. It is separate from `Progress`, which only the leader writes. */
+/** Written from `backupVerificationLevel` on. It is separate from `Progress`, which only the leader writes. */
 export const verificationsKind = declareRecords({
   id: "backup-verifications",
   codec: jsonCodec(Type.Record(Type.String(), VerificationsShape)),

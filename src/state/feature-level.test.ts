@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import { beforeEach, expect, test } from "bun:test";
 import {
   firstLevel,
-  hardeningLevel,
+  guardedFormatLevel,
   newestLevel,
   recordsLevel,
   timeGoesBackLevel,
@@ -111,5 +111,5 @@ test("the database keeps the format of older releases until the level is raised 
     state.flush();
     return database.query("PRAGMA user_version").values()[0]![0];
   };
-  expect([formatAt(recordsLevel), formatAt(hardeningLevel)]).toEqual([2, 3]);
+  expect([formatAt(recordsLevel), formatAt(guardedFormatLevel)]).toEqual([2, 3]);
 });

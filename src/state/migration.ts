@@ -7,7 +7,7 @@ import { Type } from "@sinclair/typebox";
 import { attempt } from "../base/attempt";
 import { emptyBytes } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
-import { digestLevel } from "../base/feature-level";
+import { revocationLevel } from "../base/feature-level";
 import type { ClusterId, LogIndex, Revision } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
@@ -236,7 +236,7 @@ function* take(
   const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
   // The cluster's level is tied to its members, which backups omit. So a replay knows only the command's level.
   auth.replace({ ...batch.auth, revision }, Math.max(level, cluster.featureLevel));
-  if (level < digestLevel) return;
+  if (level < revocationLevel) return;
   // The limit keeps a damaged batch from revoking the certificates of commands that have the cluster secret.
   const generations = batch.auth.generations.filter(({ generation }) => generation <= revisionMax);
   auth.addRevocations(generations.map(({ user, generation }) => [user, Number(generation)]));

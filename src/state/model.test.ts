@@ -6,7 +6,7 @@ import { refuseCommits } from "../../test/sim/databases";
 import { KvModel, modelRecord, type ModelOpAnswer, type ModelTxn } from "../../test/model/kv-model";
 import { crc32c } from "../base/checksum";
 import { StoreError, refuse } from "../base/errors";
-import { hardeningFormat } from "../base/feature-level";
+import { guardedFormat } from "../base/feature-level";
 import { KeyValueSchema } from "../proto/gen/etcd/kv_pb";
 import {
   type RangeRequest,
@@ -396,7 +396,7 @@ class Twins {
       case "vacuum":
         return void this.state.vacuumStep(2);
       case "convert":
-        this.state.store.journal.raiseFormat(hardeningFormat);
+        this.state.store.journal.raiseFormat(guardedFormat);
         return void this.state.conversionStep(
           { compression: action.compression, nowMs: 0 },
           action.rows,

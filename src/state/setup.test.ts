@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
-import { accountingLevel, hardeningLevel } from "../base/feature-level";
+import { setupLevel, singleSignOnLevel } from "../base/feature-level";
 import type { SetupChangeSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { StateMachine } from "./state-machine";
@@ -15,7 +15,7 @@ let state: StateMachine;
 const user = (name: string, ...roles: string[]) => ({ name: bytes(name), password: bytes("hash"), roles });
 const note = { kind: noteKind.id, name: "n", value: "v", ifVersion: 0n };
 
-function setup(change: Change, by = "root", version = hardeningLevel): string {
+function setup(change: Change, by = "root", version = setupLevel): string {
   const { revision } = state.auth;
   const envelope = { version, user: by, authRevision: by === "" ? 0n : revision };
   const { result } = apply(
@@ -58,7 +58,7 @@ test("all changes are stored, and only those of users and roles raise the auth r
 });
 
 test("a change of issuers is stored, and refuses what a subject proposed before it", () => {
-  expect(setup({ issuers: { list: [{ name: "corp" }] } }, "root", accountingLevel)).toBe("applied");
+  expect(setup({ issuers: { list: [{ name: "corp" }] } }, "root", singleSignOnLevel)).toBe("applied");
   state = reopened(state);
   const { auth } = state;
   expect([auth.revision, auth.issuersRevision, auth.issuers.map(({ name }) => name)]).toEqual([
@@ -71,7 +71,7 @@ test("a change of issuers is stored, and refuses what a subject proposed before 
       case: "auth",
       value: { change: { case: "roleAdd", value: { name: "new" } } },
     } as const;
-    const envelope = { version: accountingLevel, user: "root", subject: "corp:alice", authRevision };
+    const envelope = { version: singleSignOnLevel, user: "root", subject: "corp:alice", authRevision };
     return apply(state, operation, 1, envelope).result;
   };
   expect(addRole(2n)).toMatchObject({ kind: "refused", name: "authOldRevision" });

@@ -1,6 +1,6 @@
 /** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
 import { Type } from "@sinclair/typebox";
-import { accountingLevel, digestLevel } from "../base/feature-level";
+import { revocationLevel, singleSignOnLevel } from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
 import { jsonCodec, type JsonOf } from "./database/codecs";
@@ -100,13 +100,13 @@ export function applySetup(
   atMs: number,
 ): ApplyResult {
   const { revision } = store;
-  if (setup.issuers !== undefined && level < accountingLevel)
+  if (setup.issuers !== undefined && level < singleSignOnLevel)
     return { kind: "refused", name: "olderMembers", revision };
   const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
   if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
   for (const record of setup.records) namedRecords.apply(record);
   auth.applySetup(setup);
-  if (level >= digestLevel) for (const name of setup.deletedUsers) auth.generations.advance(name, atMs);
+  if (level >= revocationLevel) for (const name of setup.deletedUsers) auth.generations.advance(name, atMs);
   // Logins notice a changed password by themselves, but only this result ends them when authentication is disabled.
   const disable = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
   return { kind: "auth", revision, change: setup.authEnabled === false ? disable : { case: undefined } };

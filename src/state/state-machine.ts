@@ -11,10 +11,10 @@ import { emptyBytes } from "../base/bytes";
 import type { ConfigurationChange } from "../consensus/types";
 import type { RefusalName } from "../base/errors";
 import {
-  digestLevel,
+  exactReplayLevel,
   firstLevel,
-  hardeningFormat,
-  hardeningLevel,
+  guardedFormat,
+  guardedFormatLevel,
   newestLevel,
   recordsLevel,
   timeGoesBackLevel,
@@ -245,7 +245,7 @@ export class StateMachine {
     this.#context.copied.bytes = 0;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
     // The archive omits logins, so they must not change the state that a backup holds.
-    const isOmitted = level >= digestLevel && isLogin(command!);
+    const isOmitted = level >= exactReplayLevel && isLogin(command!);
     if (level >= timeGoesBackLevel && !isOmitted) this.#now.proposedAt(this.#proposedAtMs);
     if (command === undefined) return this.#finish(index, term, { kind: "nothing", revision: this.revision });
     const outcome = applyCommand(this.#context, term, command);
@@ -327,7 +327,7 @@ export class StateMachine {
     this.#now.digest.save();
     this.#now.writers.save();
     this.#now.moments.save();
-    if (this.featureLevel >= hardeningLevel) journal.raiseFormat(hardeningFormat);
+    if (this.featureLevel >= guardedFormatLevel) journal.raiseFormat(guardedFormat);
     if (!journal.writes) return journal.commit();
     this.#now.store.committing();
     if (this.#aroundCommit === undefined) journal.commit(guard.isRefusal);

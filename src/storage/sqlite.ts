@@ -1,7 +1,7 @@
 /** The one place that opens the state database and decides its pragmas, format and schema. */
 import type { Database } from "bun:sqlite";
 import { type DataKeys, noKeys } from "../base/crypto/data-keys";
-import { hardeningFormat } from "../base/feature-level";
+import { guardedFormat } from "../base/feature-level";
 import { withKeys } from "../state/database/sealer";
 import first from "../state/database/migrations/0000_first.sql" with { type: "text" };
 import idempotencyAndTime from "../state/database/migrations/0001_idempotency-and-time.sql" with { type: "text" };
@@ -22,7 +22,7 @@ class StateVersionError extends StateDatabaseError {
 /**
  * The SQL scripts that migrate the database from each format to the next. drizzle-kit generates them from the schema
  * (see `storage/README.md`). They are embedded in the executable. Never change the script of a released format.
- * Format 3 has no script (`hardeningFormat`), so the next migration must be listed after an empty one.
+ * Format 3 has no script (`guardedFormat`), so the next migration must be listed after an empty one.
  */
 const migrations: readonly string[] = [first, idempotencyAndTime];
 
@@ -30,7 +30,7 @@ const migrations: readonly string[] = [first, idempotencyAndTime];
 export const stateFormat = migrations.length;
 
 /** The newest format that this build opens. The state machine sets it when the feature level is raised. */
-export const newestStateFormat = Math.max(stateFormat, hardeningFormat);
+export const newestStateFormat = Math.max(stateFormat, guardedFormat);
 
 /** Size of a database that has its schema and no keys. */
 export const emptyStateBytes = 64 * 1024;

@@ -2,7 +2,7 @@
 import { expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { hardeningLevel, newestLevel } from "../../src/base/feature-level";
+import { managedModeLevel, newestLevel } from "../../src/base/feature-level";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { untilMembersAgree } from "../tools/agreement";
 import { reasonsBesidesSlowness } from "../tools/conditions";
@@ -111,7 +111,7 @@ async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
 }
 
 const withTheseFeatures = testedReleases.filter(
-  (version) => releases[version].featureLevel >= hardeningLevel,
+  (version) => releases[version].featureLevel >= managedModeLevel,
 );
 
 test.each(withTheseFeatures)(

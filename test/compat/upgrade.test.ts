@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { refusals } from "../../src/base/errors";
-import { hardeningLevel, newestLevel, usersLevel } from "../../src/base/feature-level";
+import { newestLevel, usersLevel } from "../../src/base/feature-level";
 import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
@@ -47,7 +47,9 @@ async function replace(run: ScenarioRun, member: ClusterMember, build: keyof typ
   startWith(build);
   run.event(`${member.name} starts with ${build}`);
   await run.start(member, { begin: [] });
-  const path = readinessPaths().at(build === "release" && releaseLevel < hardeningLevel ? -1 : 0);
+  const path = readinessPaths().at(
+    build === "release" && releaseLevel < releases["0.3.0"].featureLevel ? -1 : 0,
+  );
   await until(`${member.name} answers ${path}`, async () => (await fetch(member.clientUrl + path)).ok);
   await run.sleep(1);
 }

@@ -1,5 +1,5 @@
 /** An obvious model of prefix quotas: it counts all keys before and after each write. */
-import { accountingLevel, hardeningLevel } from "../../src/base/feature-level";
+import { quotasLevel, retainedBytesLevel } from "../../src/base/feature-level";
 import type { QuotaBreach, QuotaLimits } from "../../src/base/domain/quota";
 import type { Command, RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel } from "./kv-model";
@@ -75,12 +75,12 @@ export class QuotasModel {
   }
 
   #breachesOf({ version, isRestore }: Command): QuotaBreach[] {
-    if (this.prefixes.size === 0 || version < hardeningLevel || isRestore === true) return [];
+    if (this.prefixes.size === 0 || version < quotasLevel || isRestore === true) return [];
     const { revision } = this.keys;
     const [earlier, later] = [this.keys.live("\0", "\0", revision), this.keys.live("\0", "\0", revision + 1)];
     return [...this.prefixes].flatMap(([name, limits]) => {
       const [before, after] = [usageOf(earlier, name), usageOf(later, name)];
-      if (version >= accountingLevel) {
+      if (version >= retainedBytesLevel) {
         before.bytes += this.#retainedBytes(name, revision);
         after.bytes += this.#retainedBytes(name, revision + 1);
       }

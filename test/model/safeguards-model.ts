@@ -2,7 +2,7 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { fromBinaryString, toBinaryString } from "../../src/base/bytes";
 import type { RefusalName } from "../../src/base/errors";
-import { accountingLevel } from "../../src/base/feature-level";
+import { retainedBytesLevel } from "../../src/base/feature-level";
 import type { RequestOp } from "../../src/proto/gen/etcd/rpc_pb";
 import { type Command, CommandSchema, type RecordChange } from "../../src/proto/gen/keelson/command_pb";
 import type { KvModel, ModelResult, ModelVersion } from "./kv-model";
@@ -78,7 +78,7 @@ export class SafeguardsModel {
       case "putWithRollback": {
         const key = toBinaryString(value.put!.key);
         const current = this.#current(key);
-        const isCharged = current !== undefined && command.version >= accountingLevel;
+        const isCharged = current !== undefined && command.version >= retainedBytesLevel;
         const added = {
           key,
           previous: current,

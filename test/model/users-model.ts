@@ -3,7 +3,7 @@
  * role and none without.
  */
 import type { RefusalName } from "../../src/base/errors";
-import { accountingLevel, hardeningLevel } from "../../src/base/feature-level";
+import { passwordRevisionsLevel, singleSignOnLevel, strictAuthLevel } from "../../src/base/feature-level";
 import type { AuthChange, Command, SetupChange } from "../../src/proto/gen/keelson/command_pb";
 import type { AuthContents } from "../../src/state/auth/auth-table";
 
@@ -45,7 +45,7 @@ export class UsersModel {
   /** Takes the users and roles of a snapshot. Nobody has a password, so only the logins of returning users end. */
   restore(snapshot: UsersModel, level: number): void {
     this.#replaceUsers(snapshot, level);
-    if (level < accountingLevel || this.issuersRevision + snapshot.issuersRevision === 0n) return;
+    if (level < singleSignOnLevel || this.issuersRevision + snapshot.issuersRevision === 0n) return;
     this.issuers = snapshot.issuers;
     this.issuersRevision = this.revision;
   }
@@ -54,7 +54,8 @@ export class UsersModel {
     const revision = snapshot.revision > this.revision ? snapshot.revision : this.revision;
     for (const name of this.#users.keys()) if (!snapshot.#users.has(name)) this.#passwordSetAt.delete(name);
     for (const name of snapshot.#users.keys())
-      if (level >= hardeningLevel && !this.#users.has(name)) this.#passwordSetAt.set(name, revision + 1n);
+      if (level >= passwordRevisionsLevel && !this.#users.has(name))
+        this.#passwordSetAt.set(name, revision + 1n);
     this.#takeFrom(snapshot);
     this.revision = revision;
     this.#changed();
@@ -89,7 +90,7 @@ export class UsersModel {
   /** Why a command must be refused, whatever it does to the keys. */
   refusalOf({ user, subject, authRevision, operation, version, byMember }: Command): RefusalName | undefined {
     if (!this.enabled) return undefined;
-    if (version >= hardeningLevel && !byMember) {
+    if (version >= strictAuthLevel && !byMember) {
       if (authRevision === 0n) return "userEmpty";
       if (authRevision < (this.#passwordSetAt.get(user) ?? 0n)) return "authOldRevision";
       if (subject !== undefined && authRevision < this.issuersRevision) return "authOldRevision";
@@ -149,16 +150,16 @@ export class UsersModel {
       case "userAdd":
         if (users.has(change.value.name)) return "userAlreadyExist";
         users.set(change.value.name, new Set());
-        if (level >= hardeningLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
+        if (level >= passwordRevisionsLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
         break;
       case "userRevoke":
       case "userChangePassword":
         if (!users.has(change.value.name)) return "userNotFound";
-        if (level >= hardeningLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
+        if (level >= passwordRevisionsLevel) this.#passwordSetAt.set(change.value.name, this.revision + 1n);
         break;
       case "userDelete":
         if (!users.delete(change.value.name)) return "userNotFound";
-        if (level >= hardeningLevel) this.#passwordSetAt.delete(change.value.name);
+        if (level >= passwordRevisionsLevel) this.#passwordSetAt.delete(change.value.name);
         break;
       case "userGrantRole": {
         const { user, role } = change.value;

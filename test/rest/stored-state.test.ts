@@ -1,6 +1,6 @@
 /** The status names a member whose stored state differs, and managed mode repairs it. */
 import { expect, test } from "bun:test";
-import { digestLevel } from "../../src/base/feature-level";
+import { storedComparisonLevel } from "../../src/base/feature-level";
 import { databasePathOf } from "../../src/member/snapshots/generations";
 import { replicatedParts } from "../../src/state/database/stored-tables";
 import { StateMachine } from "../../src/state/state-machine";
@@ -22,7 +22,7 @@ test.each(isFullLevel ? replicatedParts() : ["auth user"])(
       const { member: wrong } = stores.find(({ server }) => !server.member.view.isLeader)!.server;
       const { url } = stores.find(({ server }) => server.member !== wrong)!;
       await until("the level is raised", () =>
-        stores.every(({ server }) => server.member.state.featureLevel >= digestLevel),
+        stores.every(({ server }) => server.member.state.featureLevel >= storedComparisonLevel),
       );
       for (let at = 0; at < writesBeforeAltering(part); at++) await put(url, `k${at}`, "value");
       await wrong.linearizable();

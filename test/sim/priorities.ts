@@ -1,5 +1,5 @@
 /** Leader priorities in the simulator: the options of each host, and whether leadership has settled. */
-import { hardeningLevel } from "../../src/base/feature-level";
+import { leaderPriorityLevel } from "../../src/base/feature-level";
 import type { Member, MemberOptions } from "../../src/member/member";
 import { moveLeaderMethod } from "../../src/member/membership/leader-priority";
 import type { SimulationOptions } from "./options";
@@ -21,7 +21,7 @@ export function answerMoveLeader(member: Member): void {
 }
 
 export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions): number {
-  return level < hardeningLevel ? 0 : leaderPriority;
+  return level < leaderPriorityLevel ? 0 : leaderPriority;
 }
 
 export function leadsWithHighestPriority(members: readonly (Member | undefined)[]): boolean {

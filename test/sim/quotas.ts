@@ -8,7 +8,7 @@ import { nobody } from "../../src/api/caller";
 import { ownCall } from "../../src/api/plain-call";
 import { fromBinaryString } from "../../src/base/bytes";
 import { StoreError } from "../../src/base/errors";
-import { hardeningLevel } from "../../src/base/feature-level";
+import { quotasLevel } from "../../src/base/feature-level";
 import type { LogIndex } from "../../src/base/ids";
 import type { Rng } from "../../src/base/rng";
 import type { Member } from "../../src/member/member";
@@ -56,8 +56,7 @@ export class SimulatedQuotas {
       const host = this.#oneOf(serving());
       host?.enter(host.life, () => {
         const { member } = host;
-        if (member !== undefined && member.state.featureLevel >= hardeningLevel)
-          this.#visit(member).catch(fail);
+        if (member !== undefined && member.state.featureLevel >= quotasLevel) this.#visit(member).catch(fail);
       });
       this.start();
     });

@@ -2,7 +2,7 @@
  * Runs whose values compress, and whose members change --compression at each start. So
  * members differ in how they store rows, send each other both forms, and crash during conversions.
  */
-import { hardeningLevel } from "../../src/base/feature-level";
+import { compressedDataLevel } from "../../src/base/feature-level";
 import { SeededRng } from "../../src/base/rng";
 import type { Member } from "../../src/member/member";
 
@@ -41,7 +41,7 @@ export class RowForms {
     if (state.store.rows.dictionaries.all().length > 0) counts["start with a dictionary"]++;
     if (state.conversion.progress < 1) counts["start during a conversion"]++;
     const changesForm = state.store.rows.codec.compresses !== options.compression;
-    if (!changesForm || state.featureLevel < hardeningLevel) return false;
+    if (!changesForm || state.featureLevel < compressedDataLevel) return false;
     return ++counts["start that needs a conversion"] % 2 === 1;
   }
 }

@@ -6,7 +6,13 @@ import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Caller } from "../../src/api/caller";
 import { PlainCall } from "../../src/api/plain-call";
 import { isRefusal, StoreError } from "../../src/base/errors";
-import { accountingLevel, digestLevel, hardeningLevel, usersLevel } from "../../src/base/feature-level";
+import {
+  durableTokensLevel,
+  revocationLevel,
+  setupLevel,
+  singleSignOnLevel,
+  usersLevel,
+} from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { PutRequestSchema, WatchRequestSchema } from "../../src/proto/gen/etcd/rpc_pb";
@@ -87,7 +93,7 @@ function drawSetup(rng: Rng, { state }: Member): SetupChange {
     roles: [{ name: Buffer.from("guest"), keyPermission: rng.below(4) === 0 ? [] : [everything] }],
     deletedUsers: guest.length === 0 ? ["guest"] : [],
     ...(rng.below(2) === 0 && { authEnabled: rng.below(3) > 0 }),
-    ...(state.featureLevel >= accountingLevel && ifAuthRevision % 2n === 0n && { issuers: { list } }),
+    ...(state.featureLevel >= singleSignOnLevel && ifAuthRevision % 2n === 0n && { issuers: { list } }),
   });
 }
 
@@ -164,8 +170,8 @@ export class Users {
   async #change(member: Member): Promise<void> {
     const { rng, setups } = this.#context;
     const caller = loggedIn(member, "root");
-    if (member.state.featureLevel >= digestLevel) this.#changeTokens(member).catch(this.#context.fail);
-    if (setups && member.state.featureLevel >= hardeningLevel && rng.below(3) === 0) {
+    if (member.state.featureLevel >= durableTokensLevel) this.#changeTokens(member).catch(this.#context.fail);
+    if (setups && member.state.featureLevel >= setupLevel && rng.below(3) === 0) {
       try {
         await member.write({ case: "setup", value: drawSetup(rng, member) }, "auth", {
           caller,
@@ -179,7 +185,7 @@ export class Users {
     const drawn = preparations[this.#prepared++] ?? changes[rng.below(changes.length)]!;
     const { featureLevel, auth } = member.state;
     const revokes =
-      drawn.case === "userChangePassword" && featureLevel >= digestLevel && auth.revision % 2n === 0n;
+      drawn.case === "userChangePassword" && featureLevel >= revocationLevel && auth.revision % 2n === 0n;
     const change: Change = revokes ? { case: "userRevoke", value: { name: "guest" } } : drawn;
     const value = create(AuthChangeSchema, { change });
     try {

@@ -6,7 +6,7 @@ import { scratchDir } from "../../../test/tools/server";
 import { Catalog } from "../../backup/catalog";
 import { buildExactPoint, planRecovery, tryRecovery } from "../../backup/recovery";
 import { TestCluster } from "../../backup/test-support";
-import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel, guardedFormat } from "../../base/feature-level";
 import { databasePathOf } from "../../member/snapshots/generations";
 import { MoveBatchSchema } from "../../proto/gen/keelson/move_pb";
 import { takeOver } from "../../bootstrap/take-over";
@@ -41,7 +41,7 @@ function saved(featureLevel: number) {
   return { state, file };
 }
 
-const source = saved(hardeningLevel);
+const source = saved(compressedDataLevel);
 
 function optionsOf(name: string, file = source.file): RestoreOptions {
   const initialCluster = [{ name, peerUrls }];
@@ -86,7 +86,7 @@ test("--restore-from", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect({ keep: "1" });
   cluster.apply({
-    operation: { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } },
+    operation: { case: "clusterVersion", value: { version: "3.6.0", featureLevel: compressedDataLevel } },
   });
   cluster.state.flush();
   convertFully(cluster.state, true);
@@ -105,7 +105,7 @@ test("--restore-from", async () => {
 });
 
 test("a live migration", () => {
-  const state = emptyState(hardeningLevel);
+  const state = emptyState(compressedDataLevel);
   const records = source.state.store.rows.page(0, 1_000, Infinity).map(({ record }) => record);
   records.push(...source.state.store.rows.page(records.length, 1_000).map(({ record }) => record));
   const revision = BigInt(source.state.revision);
@@ -116,10 +116,10 @@ test("a live migration", () => {
 });
 
 test("a snapshot of an older feature level gives a database that older releases can open", async () => {
-  const options = optionsOf("older", saved(hardeningLevel - 1).file);
+  const options = optionsOf("older", saved(compressedDataLevel - 1).file);
   await restore(options, silent);
   using database = openStateDatabase(databasePathOf(options.dataDirectory, 1));
-  expect(new Journal(database).format).toBeLessThan(hardeningFormat);
+  expect(new Journal(database).format).toBeLessThan(guardedFormat);
 });
 
 test("the digest that the founders of a restored cluster compare does not depend on compression", () => {

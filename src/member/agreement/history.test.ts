@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
 import { everything, installed, lines, outrun, put, shortLog } from "../../../test/sim/lagging";
-import { accountingLevel } from "../../base/feature-level";
+import { digestLevel } from "../../base/feature-level";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Member, MemberOptions } from "../member";
 
@@ -46,7 +46,7 @@ test("evidence expires, and missing evidence is no difference", () => {
 });
 
 test("below the feature level, messages carry no digest", () => {
-  const cluster = clusterOf(3, { newestLevel: accountingLevel });
+  const cluster = clusterOf(3, { newestLevel: digestLevel - 1 });
   cluster.network.filter = ({ history }) => history === undefined;
   cluster.clock.settle(cluster.followers()[0]!.write(put("k")));
   expect(cluster.leader().state.digest).toBeUndefined();

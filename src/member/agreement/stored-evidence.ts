@@ -11,7 +11,7 @@ import {
   overdue,
   verified,
 } from "../../base/domain/condition";
-import { digestLevel } from "../../base/feature-level";
+import { storedComparisonLevel } from "../../base/feature-level";
 import { noMember } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { ComparisonBounds } from "../options";
@@ -105,8 +105,8 @@ export class StoredEvidence {
     const { member, state } = this.parts;
     if (state.cluster.configuration().voters.every((id) => id === member.id))
       return "There is no other voter to compare the stored state with.";
-    if (state.featureLevel >= digestLevel) return undefined;
-    return `The stored state is compared once all members support feature level ${digestLevel}.`;
+    if (state.featureLevel >= storedComparisonLevel) return undefined;
+    return `The stored state is compared once all members support feature level ${storedComparisonLevel}.`;
   }
 
   #condition(): Condition {

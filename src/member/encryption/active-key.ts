@@ -1,5 +1,5 @@
 /** Decides when a member begins to encrypt, changes its data key, and stops encrypting. */
-import { hardeningLevel } from "../../base/feature-level";
+import { encryptionAtRestLevel } from "../../base/feature-level";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import type { MemberEvents, MemberOptions } from "../options";
@@ -31,8 +31,8 @@ export async function chooseActiveKey(choice: KeyChoice): Promise<void> {
     return report("info", "disabling encryption at rest");
   }
   const { bounds, dataKeyRotationMs = Infinity } = options;
-  // Below `hardeningLevel`, the member may still be downgraded to a release that cannot read encrypted files.
-  const mayBegin = ring.canEncrypt && state.featureLevel >= hardeningLevel;
+  // Below `encryptionAtRestLevel`, the member may still be downgraded to a release that cannot read encrypted files.
+  const mayBegin = ring.canEncrypt && state.featureLevel >= encryptionAtRestLevel;
   // A key also counts as old if its creation time is far in the future, which means that the clock was wrong. Rotation
   // by age waits for the previous one, or a short period would keep the old keys from ever being removed.
   const isOld = Math.abs(nowMs - (ring.activeSinceMs ?? nowMs)) >= dataKeyRotationMs && isSettled;

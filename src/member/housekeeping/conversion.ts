@@ -1,6 +1,6 @@
 /** Runs the conversion of rows (`state/mvcc/conversion.ts`) in short steps, with pauses between them. */
 import { isDamage } from "../../state/database/damage";
-import { digestLevel } from "../../base/feature-level";
+import { allowanceEndLevel } from "../../base/feature-level";
 import type { ConversionTarget } from "../../state/mvcc/conversion";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";
@@ -91,7 +91,7 @@ export class RowConversion {
    */
   get #fitsWithoutAllowance(): boolean {
     const { state, options } = this.parts;
-    if (state.conversion.lateBytes === undefined || state.featureLevel < digestLevel) return false;
+    if (state.conversion.lateBytes === undefined || state.featureLevel < allowanceEndLevel) return false;
     return options.quotaBytes < 0 || state.fileBytes - emptyStateBytes <= finalShareMax * options.quotaBytes;
   }
 

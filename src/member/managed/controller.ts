@@ -3,7 +3,7 @@
  * starts after a pause or a new size has been acknowledged.
  */
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
-import { hardeningLevel, namedMembersLevel } from "../../base/feature-level";
+import { managedModeLevel, namedMembersLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
 import { etcdClusterVersion } from "../../base/version";
@@ -231,11 +231,11 @@ export class Controller {
     const { formed, size: flag } = this.options;
     this.#waiting = formed === undefined ? this.#adoptionObstacle() : undefined;
     if (this.#waiting !== undefined) return false;
-    if (state.featureLevel < hardeningLevel) {
+    if (state.featureLevel < managedModeLevel) {
       // Every member has shown that it knows managed mode. A founder that lost its volume since would otherwise keep
       // the level down, and could never be repaired.
       const version = etcdClusterVersion;
-      const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel: hardeningLevel };
+      const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel: managedModeLevel };
       await this.#propose({ case: "clusterVersion", value });
     }
     const size = formed?.size ?? Math.max(flag, state.cluster.configuration().voters.length);

@@ -4,7 +4,7 @@
  * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible.
  */
 import type { Raft } from "../../consensus/raft";
-import { hardeningLevel } from "../../base/feature-level";
+import { currentEtcdVersionLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { StateMachine } from "../../state/state-machine";
@@ -51,7 +51,8 @@ export class FeatureLevel {
     if (featureLevel <= state.featureLevel) return;
     this.#raising = true;
     // Members of earlier releases implement an earlier version of etcd, so the cluster version rises with the last of them.
-    const version = (featureLevel < hardeningLevel ? state.cluster.version : undefined) ?? etcdClusterVersion;
+    const version =
+      (featureLevel < currentEtcdVersionLevel ? state.cluster.version : undefined) ?? etcdClusterVersion;
     const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel };
     void propose({ case: "clusterVersion", value }, term).finally(() => {
       this.#raising = false;

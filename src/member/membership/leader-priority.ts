@@ -5,7 +5,7 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { isMajority } from "../../base/domain/majority";
 import { messageOf, StoreError } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { leaderPriorityLevel } from "../../base/feature-level";
 import { hexId, type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
 import type { Uses } from "../parts";
 import { PeerCallError } from "../requests/peer-calls";
@@ -138,7 +138,7 @@ export class LeaderPriority {
     if (priority === 0 || leader === noMember || leader === self) return;
     const leaderLevel = this.parts.peers.newestLevel(leader);
     if (leaderLevel === undefined) this.#eligibleSinceMs.clear();
-    else if (leaderLevel < hardeningLevel) this.#claimFromOlder(leader, isFit);
+    else if (leaderLevel < leaderPriorityLevel) this.#claimFromOlder(leader, isFit);
     else void this.#offer(leader, term, isFit);
   }
 

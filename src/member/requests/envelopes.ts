@@ -1,6 +1,6 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../base/bytes";
-import { accountingLevel, hardeningLevel } from "../../base/feature-level";
+import { quotasLevel, singleSignOnLevel, strictAuthLevel } from "../../base/feature-level";
 import type { Idempotency } from "../../base/domain/idempotency";
 import type { MemberId } from "../../base/ids";
 import type { Identity } from "../../state/auth/auth-table";
@@ -44,7 +44,7 @@ export class Envelopes {
     const version = Math.max(this.level(), raisedTo);
     const caller = author?.caller;
     // Below feature level 5, a name without a login would be trusted if authentication were enabled in the meantime.
-    const isNamed = caller !== undefined && (version >= hardeningLevel || caller.kind !== "certificate");
+    const isNamed = caller !== undefined && (version >= strictAuthLevel || caller.kind !== "certificate");
     const command: Command = {
       $typeName: "keelson.Command",
       version,
@@ -62,12 +62,12 @@ export class Envelopes {
       clientIpv4,
       clientAddress: clientIpv4 === 0 ? hostOf(remote) : "",
       byAdminToken: caller?.kind === "admin",
-      byMember: version >= hardeningLevel && (caller === undefined || caller.kind === "member"),
+      byMember: version >= strictAuthLevel && (caller === undefined || caller.kind === "member"),
       confirm: mayDelete ? (author?.confirm ?? "") : "",
       operation,
     };
-    if (author?.isRestore === true && version >= hardeningLevel) command.isRestore = true;
-    if (caller?.subject !== undefined && version >= accountingLevel) command.subject = caller.subject;
+    if (author?.isRestore === true && version >= quotasLevel) command.isRestore = true;
+    if (caller?.subject !== undefined && version >= singleSignOnLevel) command.subject = caller.subject;
     return command;
   }
 }

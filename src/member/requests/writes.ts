@@ -4,7 +4,7 @@
  */
 import { assert } from "../../base/assert";
 import { refuse, refuseApplied } from "../../base/errors";
-import { hardeningLevel, writesForOthersLevel } from "../../base/feature-level";
+import { leaseConditionsLevel, writesForOthersLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -70,7 +70,7 @@ export class Writes {
       hasPortableResult(operation);
     if (!viaLeader) member.space.admit(operation);
     const command = envelopes.wrap(operation, logClock.nowMs(), author);
-    if (author === undefined && command.version >= hardeningLevel && shortensLease(operation))
+    if (author === undefined && command.version >= leaseConditionsLevel && shortensLease(operation))
       command.measuredAtRevision = BigInt(member.state.revision);
     return viaLeader
       ? this.#writeViaLeader(member.view.leader, command)

@@ -2,7 +2,7 @@
 import { isMajority } from "../../base/domain/majority";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
-import { accountingLevel, hardeningLevel } from "../../base/feature-level";
+import { encryptionAtRestLevel, restoreKeepsAuthLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
@@ -61,12 +61,12 @@ export class RestoreCoordinator {
         `the snapshot requires ${written(bytesOf(request.bytes))}, but --quota-backend-bytes is ${written(bytesOf(quotaBytes))}`,
       );
     }
-    if (request.dataKeys !== undefined && member.state.featureLevel < hardeningLevel)
+    if (request.dataKeys !== undefined && member.state.featureLevel < encryptionAtRestLevel)
       throw unchanged(
         "this member uses encryption at rest, and members that run older releases cannot read its files: " +
           "upgrade them first",
       );
-    if (request.keepsAuth && member.state.featureLevel < accountingLevel)
+    if (request.keepsAuth && member.state.featureLevel < restoreKeepsAuthLevel)
       throw unchanged(
         "members that run older releases would disable authentication: upgrade them first, or restore without users",
       );

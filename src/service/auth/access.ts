@@ -7,7 +7,7 @@ import type { Identification, MemberView } from "../../api/member-view";
 import type { Permission } from "../../api/methods";
 import { compareBytes } from "../../base/bytes";
 import { refuse, type StoreError } from "../../base/errors";
-import { digestLevel } from "../../base/feature-level";
+import { durableTokensLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import type { AuthResult } from "../../state/results";
@@ -245,7 +245,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   }
 
   get #hasDurableTokens(): boolean {
-    return this.isRequired && this.#member.state.featureLevel >= digestLevel;
+    return this.isRequired && this.#member.state.featureLevel >= durableTokensLevel;
   }
 
   async #issue(name: string): Promise<{ token: string; revision: number }> {

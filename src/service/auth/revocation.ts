@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { refuse } from "../../base/errors";
-import { digestLevel } from "../../base/feature-level";
+import { revocationLevel } from "../../base/feature-level";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
@@ -48,7 +48,7 @@ export class RevocationService {
   async revoke(user: string, call: Call): Promise<Revocation> {
     const { member } = this;
     checkRoot(member, call);
-    if (!(await member.reachesLevel(digestLevel))) throw refuse("olderMembers");
+    if (!(await member.reachesLevel(revocationLevel))) throw refuse("olderMembers");
     const value = create(AuthChangeSchema, { change: { case: "userRevoke", value: { name: user } } });
     await member.write({ case: "auth", value }, "auth", call);
     const problem = await this.backups.archiveNow();

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
 import { archivedData, commandOf } from "../../backup/archived-entry";
-import { hardeningLevel, recordsLevel } from "../../base/feature-level";
+import { recordsLevel, sharedSessionsLevel } from "../../base/feature-level";
 import { signOutsKind } from "../../state/auth/session-records";
 import { loginMs, SharedSessions } from "./shared-sessions";
 
-function started(size: number, newestLevel = hardeningLevel) {
+function started(size: number, newestLevel = sharedSessionsLevel) {
   const cluster = new Cluster(size, 1, { newestLevel }).start();
   cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
   const now = { ms: 1_000_000 };

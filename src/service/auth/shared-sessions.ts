@@ -2,7 +2,7 @@
 import { hash, randomBytes } from "node:crypto";
 import { thisMember } from "../../api/caller";
 import { isRefusal, succeeds } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { sharedSessionsLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
 import { sessionKeyKind, type SignOuts, signOutsKind } from "../../state/auth/session-records";
@@ -66,14 +66,14 @@ export class SharedSessions {
   /** Waits briefly until this member has applied the sign-outs and password changes that others have confirmed. */
   async catchUp(): Promise<void> {
     const member = this.member;
-    if (member.keepsUp && member.state.featureLevel >= hardeningLevel)
+    if (member.keepsUp && member.state.featureLevel >= sharedSessionsLevel)
       await this.#within(readMs, succeeds(member.linearizable()));
   }
 
   /** Creates a key if there is none. Resolves also if the cluster cannot store one now. */
   async ensureKey(): Promise<void> {
     const member = this.member;
-    if (this.keys().length > 0 || !member.keepsUp || member.state.featureLevel < hardeningLevel) return;
+    if (this.keys().length > 0 || !member.keepsUp || member.state.featureLevel < sharedSessionsLevel) return;
     this.#creating ??= this.#createKey().finally(() => (this.#creating = undefined));
     await this.#within(writeMs, this.#creating);
   }

@@ -26,7 +26,7 @@ import {
 import type { Verification } from "../../backup/verify";
 import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
-import { digestLevel, hardeningLevel } from "../../base/feature-level";
+import { encryptedBackupsLevel, replayedDatabaseLevel } from "../../base/feature-level";
 import { systemRng } from "../../base/system";
 import type { ServerOptions } from "../../config/server-options";
 import { parseDestination } from "../../destination/destination";
@@ -198,7 +198,7 @@ export class Backups {
     const schedule = checkSchedule(input);
     const recipients = input.recipients && checkRecipients(input.recipients);
     await this.probe(schedule);
-    const isSupported = this.parts.member.state.featureLevel >= hardeningLevel;
+    const isSupported = this.parts.member.state.featureLevel >= encryptedBackupsLevel;
     if (!isSupported && recipients?.[0] !== undefined)
       throw new BadSchedule("recipients", olderMemberProblem);
     await this.#store({ schedule, ...(isSupported && recipients && { recipients }) }, call, ifVersion);
@@ -293,7 +293,7 @@ export class Backups {
     const destinations = await this.#loadDestinations();
     const { state, options } = member;
     // A replayed database may have a format that older members cannot open. They get one that is converted from a snapshot.
-    const form = state.featureLevel >= digestLevel && {
+    const form = state.featureLevel >= replayedDatabaseLevel && {
       database: { compression: options.compression !== false },
     };
     const { series } = plan.backup;

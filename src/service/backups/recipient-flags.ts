@@ -1,6 +1,6 @@
 /** Stores the recipients from `--backup-recipient` in the cluster, so that every leader encrypts to the same keys. */
 import { isRefusal, messageOf } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { encryptedBackupsLevel } from "../../base/feature-level";
 import { type StoredSchedule, storedRecipients } from "../../state/backup-records";
 import { type Effect, effectOf, objectionText, objectorsOf } from "./flag-rules";
 import { FlagUse } from "./flag-use";
@@ -67,7 +67,7 @@ export class RecipientFlags {
   /** A new cluster also starts at a low feature level, so the level alone does not show that a member is older. */
   get #needsUpgrade(): boolean {
     const { member } = this.parts;
-    return member.state.featureLevel < hardeningLevel && this.#hasWaited;
+    return member.state.featureLevel < encryptedBackupsLevel && this.#hasWaited;
   }
 
   /**
@@ -80,9 +80,9 @@ export class RecipientFlags {
     let hasObjected = false;
     for (let attempts = 0, warned = false; !member.stopping; await member.pause(retryMs)) {
       try {
-        if (attempts < quietAttempts || member.state.featureLevel >= hardeningLevel)
+        if (attempts < quietAttempts || member.state.featureLevel >= encryptedBackupsLevel)
           await member.linearizable();
-        if (member.state.featureLevel < hardeningLevel) {
+        if (member.state.featureLevel < encryptedBackupsLevel) {
           if (recipients.length === 0) return;
           if (++attempts !== quietAttempts) continue;
           this.#hasWaited = true;

@@ -17,7 +17,7 @@ import {
 import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
 import { notChecked } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
-import { digestLevel } from "../../base/feature-level";
+import { backupVerificationLevel } from "../../base/feature-level";
 import { OncePerMinute } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { json, peerMethod } from "../../member/requests/peer-method";
@@ -85,7 +85,7 @@ export class TrialRestores {
       const condition = member.view.isLeader
         ? trialCondition(state.namedRecords, member.logTimeMs())
         : undefined;
-      if (condition === undefined || state.featureLevel >= digestLevel) return condition;
+      if (condition === undefined || state.featureLevel >= backupVerificationLevel) return condition;
       return notChecked("trial-restore", "Trial restores start when all members have been upgraded.");
     });
     void this.#repeat(() => this.#space.measure());
@@ -110,7 +110,7 @@ export class TrialRestores {
     const { member } = this.parts;
     const { state } = member;
     for (const destination of storedSchedule(state.namedRecords)?.schedule?.to ?? []) {
-      if (!member.view.isLeader || state.featureLevel < digestLevel) return;
+      if (!member.view.isLeader || state.featureLevel < backupVerificationLevel) return;
       const triedAtMs = Math.floor(member.logTimeMs());
       if (!isTrialDue(state.namedRecords, destination, triedAtMs)) continue;
       // This is recorded first, so that a trial that crashes a member is not repeated at once.

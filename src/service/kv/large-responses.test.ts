@@ -5,7 +5,7 @@ import { put } from "../../../test/sim/lagging";
 import { World } from "../../../test/sim/world";
 import { decodeAnswer } from "../../api/call";
 import { refuse } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { responseLimitsLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rangeOf } from "../../state/test-support";
@@ -39,7 +39,7 @@ function filledCluster(newestLevel: number) {
 }
 
 test("all members refuse an oversized transaction, and only the client's member builds a response", () => {
-  const { other, marked, send } = filledCluster(hardeningLevel);
+  const { other, marked, send } = filledCluster(responseLimitsLevel);
   expect(() => send(127)).toThrow("response is too large");
   expect(marked()).toEqual([0, 0, 0]);
   const reads = spyOn(other.state.store.rows, "readSome");
@@ -50,7 +50,7 @@ test("all members refuse an oversized transaction, and only the client's member 
 });
 
 test("below the hardening level the transaction is applied, and the error reports that", () => {
-  const { marked, send } = filledCluster(hardeningLevel - 1);
+  const { marked, send } = filledCluster(responseLimitsLevel - 1);
   expect(() => send(127)).toThrow("the request was applied, but its response is too large");
   expect(marked()).toEqual([1, 1, 1]);
 });

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { World } from "../../../test/sim/world";
 import { refuse } from "../../base/errors";
-import { hardeningLevel, recordsLevel } from "../../base/feature-level";
+import { leaseConditionsLevel, recordsLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { DeleteRangeRequestSchema, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { LeaseService } from "../rpc/lease";
@@ -17,7 +17,7 @@ let leases: TtlLeases;
 beforeEach(() => {
   world = new World(1);
   member = world.start();
-  expect(world.clock.settle(member.reachesLevel(hardeningLevel))).toBe(true);
+  expect(world.clock.settle(member.reachesLevel(leaseConditionsLevel))).toBe(true);
   service = new LeaseService(member);
   leases = new TtlLeases(member, service);
 });

@@ -6,7 +6,7 @@
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { StoreError } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { leaseConditionsLevel } from "../../base/feature-level";
 import type { LeaseId, Revision } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { LeaseGrantRequestSchema, RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -105,7 +105,11 @@ export class TtlLeases {
   async #release(id: LeaseId, reserved = this.#reservedLeases()): Promise<void> {
     const { state } = this.member;
     if (state.leases.info(id) === undefined) return void this.#granted.delete(id);
-    if (reserved.has(id) || state.leases.keysOf(id, 1).length > 0 || state.featureLevel < hardeningLevel)
+    if (
+      reserved.has(id) ||
+      state.leases.keysOf(id, 1).length > 0 ||
+      state.featureLevel < leaseConditionsLevel
+    )
       return;
     try {
       await this.service.revokeIfUnused(id);

@@ -4,7 +4,7 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import { pacer } from "../../api/pacer";
 import { isRefusal, QuotaError, refuse } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { quotasLevel } from "../../base/feature-level";
 import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/domain/quota";
 import type { MemberWith } from "../../member/member";
 import type { Meter } from "../../member/quotas/meter";
@@ -143,7 +143,7 @@ export class QuotaService {
       const before = member.state.quotas.get(target)?.limits;
       const value = changed(before);
       if (Bun.deepEquals(value, before)) return before;
-      if (value !== undefined && !(await member.reachesLevel(hardeningLevel))) throw refuse("olderMembers");
+      if (value !== undefined && !(await member.reachesLevel(quotasLevel))) throw refuse("olderMembers");
       const fields = limitEntries(value ?? {}).map(([field, text]) => ` ${field}=${text}`);
       const event = {
         action: value ? "Quota/Set" : "Quota/Remove",

@@ -14,7 +14,7 @@ import { previewsFolderName } from "../../member/encryption/files";
 import type { MemberWith } from "../../member/member";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel } from "../../base/feature-level";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import { encodePieces } from "../../storage/encryption/sealed-file";
@@ -135,7 +135,7 @@ export class Previews {
       const { options, state } = this.parts.member;
       const { housekeeping } = this.parts.member.storage;
       // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
-      const compression = options.compression !== false && state.featureLevel >= hardeningLevel;
+      const compression = options.compression !== false && state.featureLevel >= compressedDataLevel;
       const { progress } = partOf(job, 1, 3);
       if (facts !== undefined) await snapshot.adopt(file, progress);
       return {

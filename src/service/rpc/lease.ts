@@ -3,7 +3,7 @@ import { create, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse, succeeds } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { leaseConditionsLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
 import type { MemberWith } from "../../member/member";
 import {
@@ -99,7 +99,7 @@ export class LeaseService {
   /** Revokes a lease unless a key is attached when the command is applied. Requires feature level 5. */
   async revokeIfUnused(id: bigint): Promise<void> {
     assert(
-      this.member.state.featureLevel >= hardeningLevel,
+      this.member.state.featureLevel >= leaseConditionsLevel,
       "cannot revoke an unused lease at this feature level: an older release would delete the lease's keys",
     );
     const value = { $typeName: "keelson.LeaseRevoke", id, expiredInTerm: 0n, ifUnused: true } as const;
@@ -108,7 +108,7 @@ export class LeaseService {
 
   /** Revokes a lease that was granted for a request which then failed. If that is not possible, the lease expires. */
   async discard(id: bigint): Promise<void> {
-    if (this.member.state.featureLevel >= hardeningLevel) await succeeds(this.revokeIfUnused(id));
+    if (this.member.state.featureLevel >= leaseConditionsLevel) await succeeds(this.revokeIfUnused(id));
   }
 
   /** Sends one response per request, in order. A response's header has the revision from before the renewal. */

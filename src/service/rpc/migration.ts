@@ -5,7 +5,7 @@ import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { digestLevel, recordsLevel } from "../../base/feature-level";
+import { migrationLevel, migrationResetLevel, revocationLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import {
@@ -43,8 +43,8 @@ export class MigrationService {
   async moveIn(request: MoveInRequest, call: Call): Promise<MoveInResponse> {
     const member = this.member;
     if (request.source === 0n) await member.linearizable();
-    else if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
-    const keepsGenerations = member.state.featureLevel >= digestLevel;
+    else if (!(await member.reachesLevel(migrationLevel))) throw refuse("olderMembers");
+    const keepsGenerations = member.state.featureLevel >= revocationLevel;
     if (request.resetFromRevision > 0n && request.source !== 0n) {
       await this.#reset(request, call);
       await this.#remember(request, true, false);
@@ -108,7 +108,7 @@ export class MigrationService {
   /** Like every step, a reset may be sent again, even while the first attempt is still running. */
   async #reset({ source, step, resetFromRevision }: MoveInRequest, call: Call): Promise<void> {
     const member = this.member;
-    if (!(await member.reachesLevel(digestLevel))) throw refuse("olderMembers");
+    if (!(await member.reachesLevel(migrationResetLevel))) throw refuse("olderMembers");
     await member.linearizable();
     const reset = { source: hexId(source), step: Number(step), revision: Number(resetFromRevision) };
     try {

@@ -7,7 +7,7 @@ import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import { recordsLevel } from "../../base/feature-level";
+import { safeguardsLevel } from "../../base/feature-level";
 import { faultOfName } from "../../base/domain/history-point";
 import { bytesOf, written } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
@@ -117,7 +117,7 @@ export class MomentService {
     const fault = faultOfName(name);
     if (fault !== undefined) throw new StoreError(GrpcCode.invalidArgument, fault);
     this.#checkUntil(untilMs);
-    if (!(await this.member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("olderMembers");
     const value = create(NameMomentSchema, { name, revision, prefix, untilMs: BigInt(untilMs) });
     await this.member.write({ case: "nameMoment", value }, "record", call);
     return this.get(name, call);

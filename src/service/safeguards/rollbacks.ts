@@ -5,7 +5,7 @@ import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { emptyBytes, fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { recordsLevel } from "../../base/feature-level";
+import { safeguardsLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import type { PutRequest } from "../../proto/gen/etcd/rpc_pb";
@@ -36,7 +36,7 @@ export class RollbackService {
     call: Call,
   ): Promise<{ revision: Revision }> {
     checkPut(put);
-    if (!(await this.member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
+    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("olderMembers");
     const value = create(PutWithRollbackSchema, { put, ...options });
     return this.member.write({ case: "putWithRollback", value }, "put", call);
   }
@@ -64,7 +64,7 @@ export class RollbackService {
 
   /** Confirms or rolls back the pending put that was made at `revision`. Resolves with the store's revision. */
   async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
-    if (!(await this.member.reachesLevel(recordsLevel))) throw refuse("rollbackNotFound");
+    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("rollbackNotFound");
     const value = create(EndRollbackSchema, { revision, keep: how === "keep" });
     return (await this.member.write({ case: "endRollback", value }, "record", call)).revision;
   }

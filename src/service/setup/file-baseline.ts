@@ -3,7 +3,7 @@
  * but not in the cluster, was removed in another way, and the file must not grant it again.
  */
 import { hash } from "node:crypto";
-import { digestLevel } from "../../base/feature-level";
+import { setupBaselineLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { type Permission, Permission_Type } from "../../proto/gen/etcd/auth_pb";
 import type { Issuer as StoredIssuer, Issuer_Rule } from "../../proto/gen/keelson/command_pb";
@@ -334,7 +334,7 @@ export class FileBaseline {
     const setup = await this.compare();
     const { auth, featureLevel } = this.member.state;
     // A recovered cluster has a baseline before it has agreed on a feature level.
-    if (featureLevel < digestLevel && this.#records.length === 0) return setup;
+    if (featureLevel < setupBaselineLevel && this.#records.length === 0) return setup;
     plan.absentUsers = this.#deletedUsers;
     for (const name of await this.#comparePasswords(plan)) plan.keptPasswords.add(name);
     // A user who is dropped from the file and listed again must not get a replaced password back.

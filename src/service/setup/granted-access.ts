@@ -4,7 +4,7 @@
  */
 import { hash } from "node:crypto";
 import { type Condition, failed, notChecked, verified } from "../../base/domain/condition";
-import { digestLevel } from "../../base/feature-level";
+import { setupBaselineLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { shellQuoted } from "../../base/text/shell-words";
 import { rootName } from "../../state/auth/auth-table";
@@ -50,7 +50,7 @@ function planRecord(plan: Plan, listed: readonly string[], kept: readonly string
   const granted = new Set([...(before?.listed ?? []), ...(before?.dropped ?? [])]);
   const unlisted = [...granted.difference(new Set([...listed, ...kept]))];
   const after = { listed, dropped: existing(state, unlisted).slice(0, droppedMax).map(idOf) };
-  if (state.featureLevel >= digestLevel && !Bun.deepEquals(before, after))
+  if (state.featureLevel >= setupBaselineLevel && !Bun.deepEquals(before, after))
     plan.record(grantedAccessKind, grantedAccessName, after);
 }
 
@@ -94,7 +94,8 @@ export class GrantedAccess {
   /** Whether the record is missing after an upgrade, or names something that was deleted. */
   get needsUpdate(): boolean {
     return (
-      this.state.featureLevel >= digestLevel && recordOf(this.state)?.dropped.length !== this.#left.length
+      this.state.featureLevel >= setupBaselineLevel &&
+      recordOf(this.state)?.dropped.length !== this.#left.length
     );
   }
 
@@ -108,7 +109,7 @@ export class GrantedAccess {
     if (recordOf(state) === undefined)
       return notChecked(
         conditionName,
-        `Access is tracked once the setup file is applied at feature level ${digestLevel}.`,
+        `Access is tracked once the setup file is applied at feature level ${setupBaselineLevel}.`,
       );
     const left = this.#left;
     if (left.length === 0)

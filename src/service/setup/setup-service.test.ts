@@ -5,7 +5,7 @@ import { type Caller, nobody, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
-import { digestLevel, hardeningLevel } from "../../base/feature-level";
+import { setupBaselineLevel, setupLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { storedRecipients, storedSchedule } from "../../state/backup-records";
 import { recordLimits } from "../../state/database/named-records";
@@ -140,7 +140,7 @@ describe("at member startup", () => {
     );
     for (const node of others) scene.cluster.open(node);
     await scene.settle(Promise.all(scene.cluster.running().map((member) => member.ready())));
-    scene.cluster.until(() => others.every(({ member }) => member!.state.featureLevel >= hardeningLevel));
+    scene.cluster.until(() => others.every(({ member }) => member!.state.featureLevel >= setupLevel));
     scene.cluster.crash(first);
     scene.cluster.leader();
     const started = others.map(({ member }) => scene.start(member!, setupWith("one")));
@@ -152,7 +152,7 @@ describe("at member startup", () => {
     const scene = new Scene();
     const { cluster } = scene;
     const [first, second, stale] = cluster.nodes as [Node, Node, Node];
-    cluster.until(() => stale.member!.state.featureLevel >= hardeningLevel);
+    cluster.until(() => stale.member!.state.featureLevel >= setupLevel);
     cluster.crash(stale);
     cluster.leader();
     expect(await scene.settle(scene.start(first.member!, setupWith("one")))).toBe(true);
@@ -546,12 +546,12 @@ describe("at member startup", () => {
   test("access is tracked from the end of an upgrade on, without another restart", async () => {
     const cluster = new Cluster(3);
     const old = cluster.nodes[2]!;
-    Object.assign(old.options, { newestLevel: digestLevel - 1 });
+    Object.assign(old.options, { newestLevel: setupBaselineLevel - 1 });
     const scene = new Scene(cluster.start());
     await scene.settle(scene.start(scene.member, setupWith("one")));
     await reported(scene, "setup-access", "not-checked");
     await scene.apply(setupWith("manual"));
-    Object.assign(old.options, { newestLevel: digestLevel });
+    Object.assign(old.options, { newestLevel: setupBaselineLevel });
     await scene.restart(old, setupWith("one"));
     await reported(scene, "setup-access", "verified");
     await scene.restart(old, setupWith("one", edit));
@@ -561,10 +561,10 @@ describe("at member startup", () => {
   test("members of an older release do not stop a rolling upgrade", async () => {
     const cluster = new Cluster(3);
     const old = cluster.nodes[2]!;
-    Object.assign(old.options, { newestLevel: hardeningLevel - 1 });
+    Object.assign(old.options, { newestLevel: setupLevel - 1 });
     const scene = new Scene(cluster.start());
     expect(await scene.settle(scene.start(scene.member, setupWith("one")))).toBe(false);
-    Object.assign(old.options, { newestLevel: hardeningLevel });
+    Object.assign(old.options, { newestLevel: setupLevel });
     await scene.restart(old, setupWith("one"));
     expect(scene.member.state.auth.enabled).toBe(true);
   });

@@ -3,7 +3,7 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { setupLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { baselineKind } from "../../state/setup";
 import { checkRoot } from "../auth/permissions";
@@ -91,7 +91,7 @@ export class SetupService {
   /** Returns false after a conflict. */
   async #write({ command, changes }: Plan, call: Call): Promise<boolean> {
     const { member, audit } = this.parts;
-    const level = command.issuers === undefined ? hardeningLevel : issuersLevel(command.issuers.list);
+    const level = command.issuers === undefined ? setupLevel : issuersLevel(command.issuers.list);
     if (!(await member.reachesLevel(level))) throw refuse("olderMembers");
     if (call.canceled) throw refuse("canceled");
     const who = { caller: call.caller, remote: call.remote };

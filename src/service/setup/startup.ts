@@ -2,7 +2,7 @@
 import { ownCall } from "../../api/plain-call";
 import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
-import { digestLevel, hardeningLevel } from "../../base/feature-level";
+import { issuerScopesLevel, setupBaselineLevel, setupLevel } from "../../base/feature-level";
 import type { Logger } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { storedRecipients } from "../../state/backup-records";
@@ -102,9 +102,9 @@ export class StartupApply {
   /** What all members must support. */
   get #needed(): { readonly level: number; readonly release: string } {
     const { issuers = [] } = this.parts.setup;
-    if (issuers.length === 0) return { level: hardeningLevel, release: "0.3.0" };
+    if (issuers.length === 0) return { level: setupLevel, release: "0.3.0" };
     const level = issuersLevel(issuers);
-    return { level, release: level === digestLevel ? "0.5.0" : "0.4.0" };
+    return { level, release: level === issuerScopesLevel ? "0.5.0" : "0.4.0" };
   }
 
   #condition(): Condition {
@@ -244,7 +244,7 @@ export class StartupApply {
     const { member, service } = this.parts;
     const applied = this.#applied;
     const isMissing = ({ namedRecords, featureLevel } = member.state): boolean =>
-      featureLevel >= digestLevel &&
+      featureLevel >= setupBaselineLevel &&
       namedRecords.count(baselineKind) === 0 &&
       namedRecords.count(appliedFilesKind) > 0;
     if (applied === undefined || !(isMissing() || service.access.needsUpdate)) return;

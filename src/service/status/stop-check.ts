@@ -1,7 +1,7 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: each voter is asked for each answer. */
 import { isMajority } from "../../base/domain/majority";
 import { refuseApplied } from "../../base/errors";
-import { digestLevel } from "../../base/feature-level";
+import { stopRecheckLevel } from "../../base/feature-level";
 import { hex16, type MemberId } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { MemberWith } from "../../member/member";
@@ -80,7 +80,7 @@ export class StopCheck {
     if (level === undefined) return undefined;
     await unlessExpected(member.calls.call(id, masterKeyMethod, undefined));
     return unlessExpected(
-      member.calls.call(id, level >= digestLevel ? recheckMethod : statusMethod, undefined),
+      member.calls.call(id, level >= stopRecheckLevel ? recheckMethod : statusMethod, undefined),
     );
   }
 }

@@ -2,7 +2,12 @@
 import { create } from "@bufbuild/protobuf";
 import { compareBytes } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
-import { accountingLevel, digestLevel, firstLevel, hardeningLevel } from "../../base/feature-level";
+import {
+  firstLevel,
+  passwordRevisionsLevel,
+  revocationLevel,
+  singleSignOnLevel,
+} from "../../base/feature-level";
 import {
   type Permission,
   Permission_Type as Type,
@@ -158,7 +163,7 @@ export class AuthTable {
 
   /** Replaces all users, roles and auth settings with those imported from another store. */
   replace({ enabled, revision, users, roles }: AuthContents, level = firstLevel): void {
-    if (level >= hardeningLevel) this.#inheritPasswordRevisions(this, users, revision);
+    if (level >= passwordRevisionsLevel) this.#inheritPasswordRevisions(this, users, revision);
     for (const name of this.#users.keys()) this.#storedUsers.remove(name);
     for (const name of this.#roles.keys()) this.#storedRoles.remove(name);
     for (const known of [this.#users, this.#roles, this.#rights]) known.clear();
@@ -176,12 +181,12 @@ export class AuthTable {
   succeed(previous: AuthTable, level: number): void {
     if (previous.revision > this.revision) this.revision = previous.revision;
     this.#changed();
-    if (level >= hardeningLevel)
+    if (level >= passwordRevisionsLevel)
       this.#inheritPasswordRevisions(previous, [...this.#users.values()], this.revision);
     if (this.issuersRevision + previous.issuersRevision === 0n) return;
-    if (level >= digestLevel)
+    if (level >= revocationLevel)
       this.issuers = this.issuers.map((one) => withRenewedRules(one, previous.issuers, this.revision - 1n));
-    if (level >= accountingLevel) return this.#saveIssuers(this.issuers);
+    if (level >= singleSignOnLevel) return this.#saveIssuers(this.issuers);
     // Members of an older release do not take this row from the snapshot.
     this.#storedIssuers.remove();
     this.issuers = [];
@@ -317,13 +322,13 @@ export class AuthTable {
 
   /** Carries out a change by the rules of feature level `level`, or returns the reason for refusing it. */
   change({ change }: AuthChange, level: number, atMs = 0): RefusalName | undefined {
-    if (change.case === "userRevoke" && level < digestLevel) return "olderMembers";
+    if (change.case === "userRevoke" && level < revocationLevel) return "olderMembers";
     const refusal = this.#change(change);
-    if (refusal !== undefined || level < hardeningLevel) return refusal;
+    if (refusal !== undefined || level < passwordRevisionsLevel) return refusal;
     if (change.case === "userAdd" || change.case === "userChangePassword" || change.case === "userRevoke")
       this.#passwordRevisions.set(change.value.name, this.revision);
     if (change.case === "userDelete") this.#passwordRevisions.remove(change.value.name);
-    if (level >= digestLevel && (change.case === "userDelete" || change.case === "userRevoke"))
+    if (level >= revocationLevel && (change.case === "userDelete" || change.case === "userRevoke"))
       this.generations.advance(change.value.name, atMs);
     return undefined;
   }

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
 import fc from "fast-check";
-import { firstLevel, hardeningLevel, recordsLevel, usersLevel } from "../../base/feature-level";
+import { firstLevel, recordsLevel, strictAuthLevel, usersLevel } from "../../base/feature-level";
 import { Permission_Type as Type } from "../../proto/gen/etcd/auth_pb";
 import type { TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { type AuthChangeSchema, CommandSchema } from "../../proto/gen/keelson/command_pb";
@@ -52,7 +52,7 @@ function enable(): void {
 }
 
 describe("from feature level 5 on", () => {
-  const level = { version: hardeningLevel };
+  const level = { version: strictAuthLevel };
   const compaction: Operation = { case: "compaction", value: { revision: 1n } };
 
   test.each<[Operation, string]>([

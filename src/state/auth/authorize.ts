@@ -1,6 +1,6 @@
 /** Permission checks for operations. They run at apply time, so every member reaches the same decision. */
 import type { RefusalName } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { strictAuthLevel } from "../../base/feature-level";
 import type { PutRequest, RequestOp, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { LeaseId } from "../../base/ids";
@@ -35,7 +35,7 @@ export function refusalOfOperation(
   operation: Command["operation"],
 ): RefusalName | undefined {
   const { auth } = context;
-  const isStrict = (caller.version ?? hardeningLevel) >= hardeningLevel;
+  const isStrict = (caller.version ?? strictAuthLevel) >= strictAuthLevel;
   if (isStrict && caller.hasBadToken === true) return "invalidAuthToken";
   if (isStrict && predatesPassword(auth, caller)) return "authOldRevision";
   // A member that lags may have admitted the caller by a rule that has since been removed.

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { accountingLevel, digestLevel } from "../../base/feature-level";
+import { revocationLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "../restore/graft";
 import { StateMachine } from "../state-machine";
@@ -10,7 +10,7 @@ function change(
   kind: "userAdd" | "userDelete" | "userRevoke",
   name: string,
   atMs = 0,
-  version = digestLevel,
+  version = revocationLevel,
 ) {
   const more = { version, proposedAtMs: BigInt(atMs) };
   return apply(state, { case: "auth", value: { change: { case: kind, value: { name } } } }, 1, more).result;
@@ -19,7 +19,7 @@ function change(
 function open() {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   state.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
-  apply(state, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: digestLevel } });
+  apply(state, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: revocationLevel } });
   for (const name of ["alice", "bob"]) change(state, "userAdd", name);
   return state;
 }
@@ -29,15 +29,17 @@ test("a generation rises even if the clock goes back, and outlives its user", ()
   change(state, "userRevoke", "alice", 5_000);
   change(state, "userDelete", "alice", 1_000);
   const value = { ifAuthRevision: state.auth.revision, deletedUsers: ["bob"] };
-  apply(state, { case: "setup", value }, 1, { version: digestLevel, proposedAtMs: 2_000n });
+  apply(state, { case: "setup", value }, 1, { version: revocationLevel, proposedAtMs: 2_000n });
   expect(change(state, "userRevoke", "carol")).toMatchObject({ name: "userNotFound" });
   expect(Object.fromEntries(reopened(state).auth.generations.all)).toEqual({ alice: 5_001, bob: 2_000 });
 });
 
 test("entries that 0.4.0 applies too store no generation", () => {
   const state = open();
-  expect(change(state, "userRevoke", "alice", 1, accountingLevel)).toMatchObject({ name: "olderMembers" });
-  change(state, "userDelete", "alice", 1, accountingLevel);
+  expect(change(state, "userRevoke", "alice", 1, revocationLevel - 1)).toMatchObject({
+    name: "olderMembers",
+  });
+  change(state, "userDelete", "alice", 1, revocationLevel - 1);
   expect(state.auth.generations.all.size).toBe(0);
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { digestLevel } from "../../base/feature-level";
+import { revocationLevel } from "../../base/feature-level";
 import { SetupChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import { readAuth } from "../database/generation";
@@ -26,12 +26,12 @@ test("a rule that is no longer overridden is listed, and counts as new from feat
     granted: ['Rule precedence of issuers: "corp"'],
     ended: ['Users, whose certificates are valid again if the name is reused: "blocked"'],
   });
-  for (const level of [digestLevel - 1, digestLevel]) {
+  for (const level of [revocationLevel - 1, revocationLevel]) {
     const restored = tableOf("first", "staff");
     restored.succeed(now, level);
     expect(restored.issuers[0]!.rules.map(({ addedAfter }) => addedAfter > 0n)).toEqual([
       false,
-      level === digestLevel,
+      level === revocationLevel,
     ]);
   }
 });
@@ -41,7 +41,7 @@ test("another store's revocation is listed, and ends logins even if the password
   other.generations.advance("a", 1_000);
   expect(restoredAccess(now, other).ended).toEqual(['Certificates of: "a"']);
   const before = now.passwordRevisionOf("a");
-  now.replace({ enabled: false, revision: 9n, users: [now.user("a")!], roles: [] }, digestLevel);
+  now.replace({ enabled: false, revision: 9n, users: [now.user("a")!], roles: [] }, revocationLevel);
   expect(now.passwordRevisionOf("a")).toBe(before);
   now.addRevocations([...other.generations.all]);
   expect([now.generationOf("a"), now.passwordRevisionOf("a")]).toEqual([1_000, 9n]);

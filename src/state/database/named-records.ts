@@ -8,7 +8,7 @@
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import type { RefusalName } from "../../base/errors";
-import { digestLevel, firstLevel } from "../../base/feature-level";
+import { exactReplayLevel, firstLevel } from "../../base/feature-level";
 import { type RecordChange, RecordChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { jsonCodec, type JsonOf, numberCodec } from "./codecs";
 import {
@@ -155,7 +155,7 @@ export class NamedRecords {
    */
   apply(change: RecordChange, level = firstLevel): number | RefusalName {
     const { kind, name, value, ifVersion } = change;
-    if (level >= digestLevel && this.isOmitted(kind)) return this.#applyUnconditionally(change);
+    if (level >= exactReplayLevel && this.isOmitted(kind)) return this.#applyUnconditionally(change);
     const version = this.versionById(kind, name);
     if (ifVersion !== undefined && ifVersion !== BigInt(version)) return "recordChanged";
     if (value !== undefined) return this.#refusalOf(kind, name, value) ?? this.#put(kind, name, value);

@@ -7,7 +7,7 @@ import type { Database } from "bun:sqlite";
 import { Type } from "@sinclair/typebox";
 import { assert } from "../../base/assert";
 import { type DataKey, type DataKeys, keyIdCount, noKeys } from "../../base/crypto/data-keys";
-import { hardeningFormat } from "../../base/feature-level";
+import { guardedFormat } from "../../base/feature-level";
 import { type RowSum, settingChecksum } from "../../base/row-sum";
 import { firstKeyId, plainKeyId } from "../../base/crypto/seal";
 import { jsonCodec, type JsonOf } from "./codecs";
@@ -156,7 +156,7 @@ export class Sealer {
     if (!this.followsActiveKey) {
       const { keys, epoch, hasPlain } = this.#table;
       const writeId = active === undefined ? plainKeyId : this.#idFor(active);
-      this.#host.raiseFormat(hardeningFormat);
+      this.#host.raiseFormat(guardedFormat);
       this.#save({
         writeId,
         epoch: this.#isNew ? epoch : epoch + 1,

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
-import { digestLevel } from "../../base/feature-level";
+import { storedComparisonLevel } from "../../base/feature-level";
 import { SeededRng } from "../../base/rng";
 import { setTestKeys, testKeys } from "../../storage/encryption/test-support";
 import { openStateDatabase } from "../../storage/sqlite";
@@ -57,7 +57,7 @@ test.each([1, 2, 3])(
         timeMs += rng.below(200) === 0 ? -3 * 3_600_000 : rng.below(30_000);
         const operation = randomOperation(rng, plain.revision);
         const envelope = {
-          version: digestLevel,
+          version: storedComparisonLevel,
           proposedAtMs: BigInt(timeMs),
           clientIpv4: rng.below(4),
           idempotencyKey: bytes(rng.below(2) === 0 ? `${timeMs}` : ""),
@@ -78,7 +78,7 @@ test("writers and times that older releases stored differently are not compared"
   const put: Operation = { case: "put", value: { key: bytes("k") } };
   for (const [at, state] of states.entries()) {
     apply(state, put, 1, { clientIpv4: at, proposedAtMs: BigInt(5_000 + at), idempotencyKey: bytes("a") });
-    apply(state, put, 1, { version: digestLevel, clientIpv4: 1, proposedAtMs: 9_000n });
+    apply(state, put, 1, { version: storedComparisonLevel, clientIpv4: 1, proposedAtMs: 9_000n });
   }
   expect(hashesOf(states[0])).toEqual(hashesOf(states[1]));
 });

@@ -1,5 +1,5 @@
 /** Compares the content of databases that are encrypted with different keys, or compressed differently. */
-import { hardeningFormat } from "../../base/feature-level";
+import { guardedFormat } from "../../base/feature-level";
 import { rowChecksum, RowSum, settingChecksum } from "../../base/row-sum";
 import { sealPlain } from "../../base/crypto/seal";
 import { decodeResultRow, type ResultRow } from "../idempotency/result-rows";
@@ -19,7 +19,7 @@ const pageRows = 512;
  */
 export function unencryptedRowSum(journal: Journal): RowSum {
   const { database, sealer, position } = journal;
-  if (sealer.fingerprints.length === 0 && journal.format < hardeningFormat) return position.rows;
+  if (sealer.fingerprints.length === 0 && journal.format < guardedFormat) return position.rows;
   const sum = Object.assign(new RowSum(), position.rows);
   for (const table of ["revisions", "settings", "kept_results"]) {
     const checksums = database.query<{ checksum: number }, []>(`SELECT checksum FROM ${table}`);

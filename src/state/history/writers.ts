@@ -5,7 +5,7 @@
  * every key version of that revision.
  */
 import { Type } from "@sinclair/typebox";
-import { digestLevel, recordsLevel } from "../../base/feature-level";
+import { leaseExpiryWriterLevel, storedComparisonLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { jsonCodec, type JsonOf, numberCodec } from "../database/codecs";
@@ -141,7 +141,7 @@ export class Writers {
 
   /** Call this when a command has written a revision. */
   written(revision: Revision, command: Command): void {
-    if (!this.#isCompared && command.version >= digestLevel) {
+    if (!this.#isCompared && command.version >= storedComparisonLevel) {
       if (!this.comparedFrom.exists()) this.comparedFrom.set(revision);
       this.#isCompared = true;
     }
@@ -260,9 +260,9 @@ function causeOf({ operation, byAdminToken, version }: Command): Writer["by"] {
   if (byAdminToken) return "admin-token";
   if (operation.case === "endRollback" && operation.value.byMember) return "rollback";
   const expired = operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n;
-  // Older releases record a lease expiry as "client". Do the same for commands below feature level `recordsLevel`, so
+  // Older releases record a lease expiry as "client". Do the same for commands below feature level `leaseExpiryWriterLevel`, so
   // that all members store identical data.
-  return expired && version >= recordsLevel ? "lease-expiry" : "client";
+  return expired && version >= leaseExpiryWriterLevel ? "lease-expiry" : "client";
 }
 
 function dotted(ipv4: number): string {

@@ -1,7 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Database } from "bun:sqlite";
-import { hardeningLevel, newestLevel, recordsLevel } from "../../base/feature-level";
+import { newestLevel, recordsLevel, userIdempotencyLevel } from "../../base/feature-level";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
 import type { ApplyResult } from "../results";
@@ -51,7 +51,7 @@ describe("idempotency keys of users", () => {
   test("are separate from feature level 5 on", () => {
     const round = () =>
       ["alice", "bob", "carol"].map((user, at) =>
-        revisionOf(user, hardeningLevel, at < 2 ? "same" : "other"),
+        revisionOf(user, userIdempotencyLevel, at < 2 ? "same" : "other"),
       );
     expect([round(), round()]).toEqual([
       [2, 3, 4],
@@ -64,12 +64,12 @@ describe("idempotency keys of users", () => {
 
   test("are shared in older entries", () => {
     expect([revisionOf("alice", recordsLevel), revisionOf("bob", recordsLevel)]).toEqual([2, 2]);
-    expect(revisionOf("bob", hardeningLevel, "other")).toBe(3);
+    expect(revisionOf("bob", userIdempotencyLevel, "other")).toBe(3);
   });
 
   test.each([
-    [recordsLevel, hardeningLevel],
-    [hardeningLevel, recordsLevel],
+    [recordsLevel, userIdempotencyLevel],
+    [userIdempotencyLevel, recordsLevel],
   ])("a write at level %d is not applied again by a retry at level %d", (first, retry) => {
     expect(revisionOf("alice", first)).toBe(2);
     state.flush();

@@ -6,7 +6,7 @@
 import type { Statement } from "bun:sqlite";
 import { toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
-import { hardeningLevel } from "../../base/feature-level";
+import { quotasLevel, userIdempotencyLevel } from "../../base/feature-level";
 import type { Idempotency } from "../../base/domain/idempotency";
 import { idempotencyRetentionMs as keptMs, storedResultsBytesMax } from "../../base/limits";
 import type { QuotaBreach } from "../../base/domain/quota";
@@ -173,7 +173,7 @@ export class StoredResults {
 
   #refusalOfNew({ user, version }: Command): RefusalName | QuotaBreach | undefined {
     if (this.#kept.size < countPool.capacity && this.#bytes < bytesPool.capacity) return undefined;
-    if (version < hardeningLevel) return "tooManyIdempotencyKeys";
+    if (version < quotasLevel) return "tooManyIdempotencyKeys";
     const own = this.#byUser.get(user);
     for (const [pool, usage] of [
       [countPool, { total: this.#kept.size, own: own?.count ?? 0 }],
@@ -191,7 +191,7 @@ export class StoredResults {
    */
   #fromOtherLevel(command: Command, nowMs: number): Kept | undefined {
     if (command.user === "") return undefined;
-    const otherKey = command.version >= hardeningLevel ? command.idempotencyKey : userKeyOf(command);
+    const otherKey = command.version >= userIdempotencyLevel ? command.idempotencyKey : userKeyOf(command);
     const kept = this.#kept.get(toBinaryString(otherKey));
     const isLive = kept !== undefined && kept.timeMs + keptMs > nowMs;
     return isLive && Buffer.from(kept.requestHash).equals(command.requestHash) ? kept : undefined;
@@ -282,7 +282,7 @@ function keptOf([key, timeMs, requestHash, result]: ResultRow, stored: ResultRow
 
 /** From feature level 5 on, each user has separate idempotency keys. Clients without a name share theirs. */
 function storedKeyOf(command: Command): Uint8Array {
-  return command.version >= hardeningLevel && command.user !== ""
+  return command.version >= userIdempotencyLevel && command.user !== ""
     ? userKeyOf(command)
     : command.idempotencyKey;
 }

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { refuseCommits } from "../../../test/sim/databases";
-import { hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel } from "../../base/feature-level";
 import { rowChecksum } from "../../base/row-sum";
 import { SnapshotWriter } from "../../storage/etcd-files/snapshot-writer";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
@@ -30,7 +30,7 @@ const keys = 400;
 const on = { compression: true, nowMs: 0 };
 const off = { compression: false, nowMs: 0 };
 
-function open(database = openStateDatabase(":memory:"), level = hardeningLevel): StateMachine {
+function open(database = openStateDatabase(":memory:"), level = compressedDataLevel): StateMachine {
   const state = StateMachine.open(database);
   apply(state, { case: "clusterVersion", value: { version: "3.6.0", featureLevel: level } });
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
@@ -93,9 +93,9 @@ test("small and random values stay uncompressed", () => {
 });
 
 test("nothing is compressed while an older release may have to open the database", () => {
-  const state = fill(open(undefined, hardeningLevel - 1));
+  const state = fill(open(undefined, compressedDataLevel - 1));
   expect(state.conversion.isPending(on)).toBe(false);
-  apply(state, { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } });
+  apply(state, { case: "clusterVersion", value: { version: "3.6.0", featureLevel: compressedDataLevel } });
   state.flush();
   convertFully(state, true);
   expect(compressedRows(state)).toBe(keys);

@@ -4,7 +4,7 @@
  * together with the rows, so it is included when the database is sent to another member.
  */
 import { Type } from "@sinclair/typebox";
-import { hardeningFormat } from "../../base/feature-level";
+import { guardedFormat } from "../../base/feature-level";
 import { jsonCodec, type JsonOf, optional } from "../database/codecs";
 import { isDamage } from "../database/damage";
 import { declareValue, encodingFates } from "../database/kinds";
@@ -147,7 +147,7 @@ export class Conversion {
    */
   #formOf({ compression }: Pick<ConversionTarget, "compression">): string {
     return this.#withEpoch(
-      compression && this.#store.journal.format >= hardeningFormat ? compressed : uncompressed,
+      compression && this.#store.journal.format >= guardedFormat ? compressed : uncompressed,
     );
   }
 

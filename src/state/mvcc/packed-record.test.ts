@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel } from "../../base/feature-level";
 import { rowChecksum } from "../../base/row-sum";
 import { openStateDatabase } from "../../storage/sqlite";
 import { eventField } from "../../watch/wire";
@@ -14,7 +14,7 @@ const keys = 200;
 
 function filled(compression: boolean): StateMachine {
   const state = StateMachine.open(openStateDatabase(":memory:"));
-  apply(state, { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } });
+  apply(state, { case: "clusterVersion", value: { version: "3.6.0", featureLevel: compressedDataLevel } });
   apply(state, { case: "leaseGrant", value: { ID: 7n, TTL: 60n } });
   state.flush();
   convertFully(state, compression);

@@ -3,7 +3,7 @@
  * counts, and only growth is refused.
  */
 import { toBinaryString } from "../../base/bytes";
-import { accountingLevel, hardeningLevel } from "../../base/feature-level";
+import { quotasLevel, retainedBytesLevel } from "../../base/feature-level";
 import type { QuotaBreach } from "../../base/domain/quota";
 import type { PutRequest, RequestOp } from "../../proto/gen/etcd/rpc_pb";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -30,9 +30,9 @@ interface Growth {
 
 /** Undefined if no quota can refuse the command. */
 export function growthCheckOf(context: GrowthContext, command: Command): GrowthCheck | undefined {
-  if (!context.quotas.hasPrefixes || command.version < hardeningLevel || command.isRestore === true)
+  if (!context.quotas.hasPrefixes || command.version < quotasLevel || command.isRestore === true)
     return undefined;
-  return new GrowthCheck(context, command.user, command.version >= accountingLevel);
+  return new GrowthCheck(context, command.user, command.version >= retainedBytesLevel);
 }
 
 /** Whether a user may learn the usage of a prefix. */

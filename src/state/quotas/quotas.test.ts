@@ -5,7 +5,7 @@ import { KvModel } from "../../../test/model/kv-model";
 import { QuotasModel, usageLine } from "../../../test/model/quotas-model";
 import { SafeguardsModel } from "../../../test/model/safeguards-model";
 import { differenceOf } from "../../../test/sim/compare";
-import { accountingLevel, hardeningLevel, recordsLevel } from "../../base/feature-level";
+import { quotasLevel, recordsLevel, retainedBytesLevel } from "../../base/feature-level";
 import type { QuotaLimits } from "../../base/domain/quota";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
@@ -17,7 +17,7 @@ import { apply, bytes, type Operation, put, reopened } from "../test-support";
 
 const open = (sliceKeys = 750) => StateMachine.open(openStateDatabase(":memory:"), { sliceKeys });
 const run = (state: StateMachine, operation: Operation, envelope: Parameters<typeof apply>[3] = {}) =>
-  apply(state, operation, 1, { version: hardeningLevel, ...envelope }).result;
+  apply(state, operation, 1, { version: quotasLevel, ...envelope }).result;
 const record = (name: string, limits?: QuotaLimits) => ({
   kind: "quota",
   name,
@@ -90,7 +90,7 @@ test("random writes and changes of nested quotas agree with a recount, also afte
         for (const [at, one] of operations.entries()) {
           if (one === "restart") state = reopened(state);
           else {
-            const version = at < raisedAt ? hardeningLevel : accountingLevel;
+            const version = at < raisedAt ? quotasLevel : retainedBytesLevel;
             const command = create(CommandSchema, { version, operation: one });
             const result = run(state, one, { version });
             expect(differenceOf(model.safeguards.apply(command), result)).toBeUndefined();
@@ -145,7 +145,7 @@ test("a transaction may replace many keys by one large value", () => {
 
 describe("a byte quota also counts", () => {
   const runNewest = (state: StateMachine, operation: Operation) =>
-    run(state, operation, { version: accountingLevel });
+    run(state, operation, { version: retainedBytesLevel });
   const refusal = { breach: { limit: "bytes" } };
 
   test("the version that a pending rollback has saved, also after a restart", () => {
@@ -186,7 +186,7 @@ test("a new quota counts a large prefix in slices", () => {
   for (let at = 1_000; at < 2_000; at++) put(state, `a/${at}`, "1234");
   const operation = { case: "record", value: record("prefix:a/", { keys: 5 }) } as const;
   let slices = 1;
-  state.apply(state.appliedIndex + 1, 1, create(CommandSchema, { version: hardeningLevel, operation }));
+  state.apply(state.appliedIndex + 1, 1, create(CommandSchema, { version: quotasLevel, operation }));
   for (; state.pending; slices++) state.resume();
   expect(slices).toBeGreaterThan(10);
   expect(usage(state, "a/")).toEqual([10_000, 1_000]);
@@ -298,7 +298,7 @@ test("the owners of leases survive a restart, and end with the lease", () => {
 describe("a user who has filled a shared pool does not lock out others", () => {
   test("pending rollbacks", () => {
     const state = open();
-    const provisional = (user: string, key: string, version = hardeningLevel) =>
+    const provisional = (user: string, key: string, version = quotasLevel) =>
       run(
         state,
         { case: "putWithRollback", value: { put: putOf(key).value, seconds: 60 } },

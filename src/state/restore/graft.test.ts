@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
+import { guardedFormat, guardedFormatLevel, passwordRevisionsLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "./graft";
 import { restoreKind } from "./restores";
@@ -62,19 +62,19 @@ test("a reset is due only while the store is as it was saved, and starts the mig
 
 test("a restore keeps the format number by which older releases refuse the database", () => {
   const [snapshot, running] = [open(), open()];
-  apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: hardeningLevel } });
+  apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: guardedFormatLevel } });
   for (const state of [snapshot, running]) state.close();
   graftState(snapshot.database, running.database, { restore, index: 2, term: 1, atMs: 1_000 });
-  expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[hardeningFormat]]);
+  expect(snapshot.database.query("PRAGMA user_version").values()).toEqual([[guardedFormat]]);
 });
 
 test("a restore with users logs out those whose password differs", () => {
   const [snapshot, running] = [open(), open()];
-  const level = { version: hardeningLevel };
+  const level = { version: passwordRevisionsLevel };
   running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
   apply(
     running,
-    { case: "clusterVersion", value: { version: "3.6.0", featureLevel: hardeningLevel } },
+    { case: "clusterVersion", value: { version: "3.6.0", featureLevel: passwordRevisionsLevel } },
     1,
     level,
   );

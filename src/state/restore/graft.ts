@@ -4,7 +4,7 @@
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../../base/assert";
-import { digestLevel } from "../../base/feature-level";
+import { revocationLevel } from "../../base/feature-level";
 import type { LogIndex, Term } from "../../base/ids";
 import { rootName } from "../auth/auth-table";
 import { Generation } from "../database/generation";
@@ -81,7 +81,7 @@ export function graftState(
     previous.loadMetadata();
     if (restore.keepsAuth) restored.auth.enableWith(previous.auth.user(rootName));
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);
-    if (previous.cluster.featureLevel >= digestLevel) {
+    if (previous.cluster.featureLevel >= revocationLevel) {
       restored.auth.addRevocations([...original.auth.generations.all]);
       noteRestoredUsers(restored.namedRecords, original.namedRecords);
     }

@@ -4,7 +4,7 @@
  */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import type { RefusalName } from "../../base/errors";
-import { accountingLevel, hardeningLevel } from "../../base/feature-level";
+import { quotasLevel, retainedBytesLevel } from "../../base/feature-level";
 import type { LeaseId, Revision } from "../../base/ids";
 import { SharedPool } from "../../base/domain/shared-pool";
 import type { Command, EndRollback, PutWithRollback } from "../../proto/gen/keelson/command_pb";
@@ -69,14 +69,14 @@ export class Rollbacks {
     // The key's current value may have a pending rollback too. The new rollback then restores the last confirmed value.
     const earlier = this.get(currentRevision);
     const addedBytes =
-      earlier === undefined && level >= accountingLevel ? contentBytesOf(key, store.index.find(key)) : 0;
+      earlier === undefined && level >= retainedBytesLevel ? contentBytesOf(key, store.index.find(key)) : 0;
     const breach = growth?.ofPut(request, key, addedBytes);
     if (breach !== undefined) return refusedByQuota(breach, store.revision);
     const savedBytes = earlier?.savedBytes ?? addedBytes;
     const revision = store.revision + 1;
     const previousRevision = earlier?.previousRevision ?? currentRevision;
     const untilMs = Number(proposedAtMs) + seconds * 1_000;
-    const isShared = level >= hardeningLevel;
+    const isShared = level >= quotasLevel;
     const rollback: Rollback = {
       revision,
       key,

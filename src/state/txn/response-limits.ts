@@ -1,5 +1,5 @@
 /** Decides how much of a write's response is built, and which limits apply before the write. */
-import { hardeningLevel } from "../../base/feature-level";
+import { responseLimitsLevel } from "../../base/feature-level";
 import {
   storedResponseBytesMax,
   storedResultsBytesMax,
@@ -15,7 +15,7 @@ const idempotentTxnLimits: TxnLimits = { ...txnLimits, responseBytes: storedResp
 
 /** Undefined for a command of an older feature level, which must keep its original effect. */
 export function limitsOf({ version, idempotencyKey }: Command): TxnLimits | undefined {
-  if (version < hardeningLevel) return undefined;
+  if (version < responseLimitsLevel) return undefined;
   return idempotencyKey.length > 0 ? idempotentTxnLimits : txnLimits;
 }
 

@@ -1,6 +1,6 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { hardeningLevel } from "../../base/feature-level";
+import { responseLimitsLevel } from "../../base/feature-level";
 import { storedResultsBytesMax } from "../../base/limits";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import {
@@ -45,8 +45,8 @@ const get = (options: RangeOptions = {}): Op => ({
 const mark: Op = { request: { case: "requestPut", value: { key: bytes("mark") } } };
 const nested = (success: Op[]): Op => ({ request: { case: "requestTxn", value: { success } } });
 const txnOf = (...success: Op[]): Operation => ({ case: "txn", value: { success } });
-const limited = { version: hardeningLevel };
-const older = { version: hardeningLevel - 1 };
+const limited = { version: responseLimitsLevel };
+const older = { version: responseLimitsLevel - 1 };
 const idempotent = (key: string) => ({ idempotencyKey: bytes(key), requestHash: bytes("hash") });
 const isMarked = (state: StateMachine) => state.keys.range(rangeOf("mark")).count === 1;
 

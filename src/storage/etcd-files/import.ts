@@ -1,6 +1,6 @@
 /** Summarizes a database in etcd's format, or imports it into a state database. Either takes one sequential pass. */
 import type { Database } from "bun:sqlite";
-import { hardeningFormat, hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel, guardedFormat } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import { Generation } from "../../state/database/generation";
 import { parseRecord } from "../../state/mvcc/record";
@@ -91,8 +91,8 @@ export function importEtcdDatabase(
   const { journal, store, leases, auth } = state;
   const { position } = journal;
   journal.write(0);
-  if (compression === "by-level" ? savedFeatureLevel(source.bolt) >= hardeningLevel : compression) {
-    journal.raiseFormat(hardeningFormat);
+  if (compression === "by-level" ? savedFeatureLevel(source.bolt) >= compressedDataLevel : compression) {
+    journal.raiseFormat(guardedFormat);
     state.conversion.want({ compression: true, nowMs: Date.now() });
   }
   let written = 0;

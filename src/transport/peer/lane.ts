@@ -4,7 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { Run } from "../../base/compression/entry-compressor";
-import { hardeningLevel } from "../../base/feature-level";
+import { compressedDataLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer } from "../../base/ports";
@@ -113,7 +113,7 @@ export class Lane implements ClientReceiver {
 
   /** Whether the member at the other end of the open connection can read compressed appends. */
   get acceptsCompressed(): boolean {
-    return this.open && this.#level >= hardeningLevel;
+    return this.open && this.#level >= compressedDataLevel;
   }
 
   /** The peer URL of the open connection. Undefined if the lane is down, or if the other member dialed. */

@@ -5,7 +5,7 @@ import { create } from "@bufbuild/protobuf";
 import { type Static, Type } from "@sinclair/typebox";
 import { attempt } from "../../../base/attempt";
 import { messageOf } from "../../../base/errors";
-import { accountingLevel, digestLevel } from "../../../base/feature-level";
+import { issuerScopesLevel, singleSignOnLevel } from "../../../base/feature-level";
 import { remotePathOrHidden } from "../../../base/files/secret-path";
 import { isLoopbackHost } from "../../../base/net/loopback";
 import { type Issuer, IssuerSchema, IssuersSchema } from "../../../proto/gen/keelson/command_pb";
@@ -215,7 +215,7 @@ export function issuersLevel(list: readonly (Wanted | Issuer)[]): number {
   const hasScopes = list.some((one) =>
     "$typeName" in one ? one.scopes.length > 0 : one.scopes !== undefined,
   );
-  return hasScopes ? digestLevel : accountingLevel;
+  return hasScopes ? issuerScopesLevel : singleSignOnLevel;
 }
 
 function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
