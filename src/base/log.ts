@@ -78,7 +78,7 @@ export interface LogOutput {
   finish?(): void;
 }
 
-export interface LostLines {
+interface LostLines {
   readonly lines: number;
   /** The error message of the most recent failed write. */
   readonly error: string;

@@ -16,7 +16,6 @@ import {
   TxnResponseSchema,
 } from "../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../api/call";
-import type { Keys } from "../service/auth/permission-scope";
 import type { ApiServices } from "../service/services";
 
 /** The services, and the call that identifies the user on whose behalf they are used. */
@@ -25,7 +24,11 @@ export interface ServiceAccess {
   readonly call: Call;
 }
 
-export type Range = Keys;
+/** A range of keys, as in etcd's requests. */
+export interface Range {
+  readonly key: Uint8Array;
+  readonly rangeEnd: Uint8Array;
+}
 
 /** The range of all keys with a prefix. An empty prefix means all keys. */
 export function prefixRange(prefix: Uint8Array): Range {

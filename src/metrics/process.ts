@@ -6,6 +6,10 @@ import type { Catalogue } from "./catalogue";
 /** /proc/self/stat gives CPU time in ticks of 10 ms, whatever timer frequency the kernel uses. */
 const ticksPerSecond = 100;
 
+function readProc(path: string): Promise<string> {
+  return readFile(path, "utf8").catch(() => "");
+}
+
 /** Reads a soft limit from the text of /proc/self/limits. Returns 0 when it is not listed. */
 export function parseLimit(limits: string, name: "Max open files" | "Max address space"): number {
   const found = new RegExp(`^${name}\\s+(\\d+|unlimited)`, "m").exec(limits)?.[1];
@@ -67,9 +71,9 @@ export function collectProcess(catalogue: Catalogue): void {
 
   catalogue.onScrape(async () => {
     const [stat, limits, devices, descriptors] = await Promise.all([
-      readFile("/proc/self/stat", "utf8").catch(() => ""),
-      readFile("/proc/self/limits", "utf8").catch(() => ""),
-      readFile("/proc/self/net/dev", "utf8").catch(() => ""),
+      readProc("/proc/self/stat"),
+      readProc("/proc/self/limits"),
+      readProc("/proc/self/net/dev"),
       readdir("/proc/self/fd").catch(() => []),
     ]);
     try {

@@ -61,6 +61,10 @@ function keyOperationOf({ rawPath, method }: Exchange): Operation | undefined {
   return undefined;
 }
 
+function onlyReads({ method }: PlainRequest): boolean {
+  return method === "GET" || method === "HEAD";
+}
+
 const isRejection = (status: number): boolean => status === 401 || status === 403 || status === 429;
 
 /** An operator who runs `keelson status` without a login must not change the status. */
@@ -276,7 +280,7 @@ export class RestApi {
     if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
       this.#report(exchange, problem);
     // If the request was refused before routing, its HTTP method decides whether it counts as a write.
-    const writes = operation ? operation.write !== "no" : !["GET", "HEAD"].includes(plain.method);
+    const writes = operation === undefined ? !onlyReads(plain) : operation.write !== "no";
     const document = problemDocument(problem, requestId, writes);
     return { status: problem.status, headers: problemHeaders(problem), body: jsonBody(document) };
   }

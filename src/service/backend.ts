@@ -14,8 +14,8 @@ import type {
 import type { Call, UnaryHandler } from "../api/call";
 import type { Caller } from "../api/caller";
 import type { QuotaLimiter } from "../member/quotas/limiter";
-import type { Bounds } from "../state/mvcc/scans";
 import type { WatchHub } from "../watch/hub";
+import type { WatchedRange } from "../watch/stream";
 import type { HeldCalls } from "./auth/held-calls";
 
 /** What a member offers for watches. */
@@ -47,7 +47,7 @@ export interface WatchBackend {
   /** True while authentication is enabled. */
   readonly requiresLogin?: boolean;
   /** Checks the permissions of an open watch again. Returns an error if `caller` may no longer read `range`. */
-  refusalNow?(range: Bounds, caller: Caller): StoreError | undefined;
+  refusalNow?(range: WatchedRange, caller: Caller): StoreError | undefined;
 }
 
 /**

@@ -2,9 +2,14 @@
 import type { Revision } from "../base/ids";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../proto/encoded-message";
-import type { Bounds } from "../state/mvcc/scans";
 import { endOfKeys } from "./interval-index";
 import type { Interest } from "./interest";
+
+/** The key range [low, high), as binary strings. If `high` is undefined, the range has no upper bound. */
+export interface WatchedRange {
+  readonly low: string;
+  readonly high: string | undefined;
+}
 
 /** Receives the responses of one stream. */
 export interface WatchSink {
@@ -109,7 +114,7 @@ export class WatchStream {
    * Calls `reasonOf` with each watcher's key range. If it returns a string, the watcher is canceled with that
    * `cancel_reason`.
    */
-  cancelWhere(reasonOf: (range: Bounds) => string | undefined): void {
+  cancelWhere(reasonOf: (range: WatchedRange) => string | undefined): void {
     for (const [watchId, { group }] of this.watchers) {
       const { start, end } = group.interest;
       const reason = reasonOf({ low: start, high: end === endOfKeys ? undefined : (end ?? `${start}\0`) });

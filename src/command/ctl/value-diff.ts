@@ -23,7 +23,7 @@ export async function differenceLines(session: Session, before: Value, after: Va
   const lines = plainLines(session, older ?? before, newer ?? after);
   if (lines.length === 0 && older !== undefined)
     lines.push(" no changes other than managedFields or the encoding");
-  return lines.map((line) => paint(line[0] === "+" ? "green" : line[0] === "-" ? "red" : "dim", line));
+  return lines.map(coloured);
 }
 
 function plainLines(session: Session, before: Value, after: Value): string[] {
@@ -42,4 +42,10 @@ function plainLines(session: Session, before: Value, after: Value): string[] {
       .map((line) => mark + line);
   if (hunks === undefined) return [...marked("-", older), ...marked("+", newer)];
   return hunks.flatMap(({ newStart, lines }) => (newStart > 1 ? [`@@ line ${newStart}`, ...lines] : lines));
+}
+
+function coloured(line: string): string {
+  if (line.startsWith("+")) return paint("green", line);
+  if (line.startsWith("-")) return paint("red", line);
+  return paint("dim", line);
 }

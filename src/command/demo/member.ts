@@ -19,6 +19,10 @@ interface LogLine {
   readonly term?: number;
 }
 
+function parseLogLine(line: string): LogLine {
+  return attempt(() => ({ ...(JSON.parse(line) as LogLine) })) ?? { level: "error", msg: line };
+}
+
 function ownProgram(): string[] {
   if (Bun.isStandaloneExecutable) return [process.execPath];
   const main = Bun.fileURLToPath(new URL("../../main.ts", import.meta.url));
@@ -138,7 +142,6 @@ async function readLines(stream: ReadableStream<Uint8Array>, read: (line: LogLin
   for await (const chunk of stream) {
     const lines = (rest + decoder.decode(chunk, { stream: true })).split("\n");
     rest = lines.pop()!;
-    for (const line of lines.filter(Boolean))
-      read(attempt(() => ({ ...(JSON.parse(line) as LogLine) })) ?? { level: "error", msg: line });
+    for (const line of lines) if (line !== "") read(parseLogLine(line));
   }
 }

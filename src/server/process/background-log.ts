@@ -1,5 +1,5 @@
 /** Writes a log in a Worker, so that a file system that hangs loses log lines and does not block the member. */
-import { Losses, type LogOutput, type LostLines } from "../../base/log";
+import { Losses, type LogOutput } from "../../base/log";
 import type { LogRotation } from "../../config/server-options";
 import { finishTimeoutMs, waitingBytesMax } from "./line-writer";
 
@@ -14,6 +14,12 @@ export interface LogSetup {
   readonly target: LogTarget;
   readonly waiting: Int32Array;
   readonly failing: Int32Array;
+}
+
+/** The Worker tells the main thread that log lines were lost or, if `lines` is 0, that writing has resumed. */
+export interface LogReport {
+  readonly lines: number;
+  readonly error: string;
 }
 
 const stalledMs = 10_000;
@@ -31,7 +37,7 @@ export class BackgroundLog implements LogOutput {
   #isDropping = false;
 
   constructor(target: LogTarget) {
-    this.#worker.addEventListener("message", ({ data: { lines, error } }: MessageEvent<LostLines>) => {
+    this.#worker.addEventListener("message", ({ data: { lines, error } }: MessageEvent<LogReport>) => {
       if (lines > 0) this.losses.add(error, lines);
       else this.losses.over();
     });

@@ -1,7 +1,7 @@
 /** The Worker of `background-log.ts`. */
 import { messageOf } from "../../base/errors";
-import { Losses, type LostLines } from "../../base/log";
-import type { LogSetup, LogTarget } from "./background-log";
+import { Losses } from "../../base/log";
+import type { LogReport, LogSetup, LogTarget } from "./background-log";
 import { LineWriter } from "./line-writer";
 import { LogFile } from "./log-file";
 
@@ -19,8 +19,7 @@ class ReportedLosses extends Losses {
   }
 }
 
-/** Tells the main thread that log lines were lost or, if `lines` is 0, that writing has resumed. */
-function report(message: LostLines): void {
+function report(message: LogReport): void {
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- Workers have no target origin
   self.postMessage(message);
 }
