@@ -26,7 +26,7 @@ export interface MemberChoice {
 
 /** Throws {@link BadValue} if the directory has no layout, several, or no files for this member. */
 export function memberPathsIn(directory: string, choice: MemberChoice): MemberPaths {
-  const { layout, members } = survey(directory);
+  const { layout, members } = contentsOf(directory);
   if (layout === "secret") {
     const [client, peerFolder] = [pathsOf(directory, "tls"), join(directory, "peer")];
     return { client, peer: existsSync(peerFolder) ? pathsOf(peerFolder, "tls") : client };
@@ -42,7 +42,7 @@ export function memberPathsIn(directory: string, choice: MemberChoice): MemberPa
 
 /** The CA of the servers, or undefined if the directory has none. Throws {@link BadValue}. */
 export function clientCaIn(directory: string): string | undefined {
-  const { layout, names } = survey(directory);
+  const { layout, names } = contentsOf(directory);
   if (names.includes("ca.crt")) return join(directory, "ca.crt");
   if (layout === "secret") return undefined;
   throw new BadValue(`${join(directory, "ca.crt")} not found; add the CA certificate, or pass --cacert`);
@@ -53,7 +53,7 @@ export function clientPairIn(
   directory: string,
   user: string | undefined,
 ): Omit<TlsPaths, "caFile"> | undefined {
-  const { layout, names } = survey(directory);
+  const { layout, names } = contentsOf(directory);
   if (layout !== "issuer") return pathsOf(directory, layout === "secret" ? "tls" : "server");
   const clients = names
     .filter((name) => name.endsWith(".crt") && name !== "ca.crt" && name !== "peer-ca.crt")
@@ -83,14 +83,14 @@ function pathsOf(folder: string, pair: string, ca = "ca"): TlsPaths {
   };
 }
 
-interface Survey {
+interface CertsDirContents {
   /** A Kubernetes TLS secret, one member's folder from `keelson certs`, or the whole output of that command. */
   readonly layout: "secret" | "member" | "issuer";
   readonly names: readonly string[];
   readonly members: readonly string[];
 }
 
-function survey(directory: string): Survey {
+function contentsOf(directory: string): CertsDirContents {
   const names = list(directory);
   const members = names.filter((name) => existsSync(join(directory, name, "server.crt")));
   const marks = {

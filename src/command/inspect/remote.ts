@@ -36,7 +36,7 @@ export const remoteFlags = {
 /** The flags of a command that sends REST requests, and prints text or JSON. */
 export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
-export interface Survey {
+export interface OverviewWithProblems {
   readonly overview: OverviewJson;
   /** One line for each endpoint that gave no answer or belongs to another cluster. */
   readonly problems: readonly string[];
@@ -76,7 +76,7 @@ export class Remote {
    * Queries all endpoints. Prefers the answers of members that can write, since others may be partitioned. Of those, the
    * worst verdict wins, because an older release checks less.
    */
-  async survey(query = ""): Promise<Survey> {
+  async survey(query = ""): Promise<OverviewWithProblems> {
     const { endpoints } = this.options;
     const results = await Promise.allSettled(
       endpoints.map((endpoint) => this.#ask<OverviewJson>(endpoint, `/overview${query}`)),

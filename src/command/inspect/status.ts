@@ -22,7 +22,7 @@ import { exitCodes, formOf, inspectConventions, printInForm } from "./convention
 import { memberLines } from "./member-details";
 import { nameOf, nameOfId, roleText, stateStyle, stateText } from "./members";
 import { sendRequest } from "../rest-request";
-import { groupedByCause, Remote, remoteFlags, type Survey } from "./remote";
+import { groupedByCause, Remote, remoteFlags, type OverviewWithProblems } from "./remote";
 import type { Style } from "../framework/output";
 import { type Column, hanging, type Screen, table } from "../framework/screen";
 import { askSafeToStop, stopExitCodes } from "./safe-to-stop";
@@ -90,7 +90,7 @@ function asDown({ message }: Error): never {
   throw new Failure(exitCodes.down, message);
 }
 
-function exitCodeOf({ overview, problems }: Survey): number {
+function exitCodeOf({ overview, problems }: OverviewWithProblems): number {
   if (!canWrite(overview)) return exitCodes.down;
   return overview.verdict.kind === "healthy" && problems.length === 0 ? exitCodes.ok : exitCodes.attention;
 }

@@ -18,7 +18,7 @@ import type { MemberOptions } from "../options";
 import type { PeerCalls } from "../requests/peer-calls";
 import { chooseActiveKey, rotateDataKey } from "./active-key";
 import { ExposedKeys } from "./exposed-keys";
-import { convertFile, previewsFolderName, type Survey, surveyFiles } from "./files";
+import { convertFile, previewsFolderName, type RemainingConversions, surveyFiles } from "./files";
 import { type EncryptionStatus, type Pending, pendingTexts } from "./status";
 
 interface EncryptionParts extends Uses<"keyRing" | "ports" | "state" | "report"> {
@@ -74,7 +74,7 @@ export class Encryption {
   #rolled:
     { readonly key: DataKey | undefined; readonly sequence: number; readonly atMs: number } | undefined;
   #hasPreviews = false;
-  #surveyed: { readonly of: string; readonly survey: Survey } | undefined;
+  #surveyed: { readonly of: string; readonly survey: RemainingConversions } | undefined;
   readonly #previousStates = new Map<string, boolean>();
   #erasedShare = 0;
   #reportedState: EncryptionStatus["state"] | undefined;
@@ -234,7 +234,7 @@ export class Encryption {
   }
 
   /** Undefined if the files have to be surveyed again. */
-  get #survey(): Survey | undefined {
+  get #survey(): RemainingConversions | undefined {
     return this.#surveyed?.of === this.#circumstances ? this.#surveyed.survey : undefined;
   }
 

@@ -39,7 +39,7 @@ interface FilesParts {
   readonly previousStates: Map<string, boolean>;
 }
 
-export interface Survey {
+export interface RemainingConversions {
   readonly pending: Set<Pending>;
   /** The files that {@link convertFile} can bring into the wanted form. */
   readonly stale: string[];
@@ -51,10 +51,10 @@ export interface Survey {
 }
 
 /** Lists what remains to be converted. While anything is pending, the files may need any key of the ring. */
-export function surveyFiles(parts: FilesParts, databasePath: string): Survey {
+export function surveyFiles(parts: FilesParts, databasePath: string): RemainingConversions {
   const { dataDirectory, ports, keys, state } = parts;
   const { disk } = ports;
-  const survey: Survey = { pending: new Set(), stale: [], stagedKeys: new Set() };
+  const survey: RemainingConversions = { pending: new Set(), stale: [], stagedKeys: new Set() };
   const check = (path: string): void => {
     if (keyOfPath(disk, path) !== keys.active?.fingerprint) survey.stale.push(path);
   };

@@ -6,7 +6,7 @@ import type { Revision } from "../../base/ids";
 import type { AutoCompaction } from "../../member/housekeeping/auto-compaction";
 import type { MemberWith } from "../../member/member";
 import { prefixEndOf } from "../../state/mvcc/listing";
-import { type Findings, Survey } from "../../state/mvcc/survey";
+import { type Findings, SpaceAnalysis } from "../../state/mvcc/survey";
 import type { Usage } from "../../state/mvcc/usage";
 import { checkReadPrefix, checkRoot } from "../auth/permissions";
 import { remember } from "../auth/remember";
@@ -142,7 +142,7 @@ export class SpaceService {
     const { revision, store } = member.state;
     const [atMs, stamp] = [this.wallMs(), this.#stamp()];
     const { since, recentMs } = this.#recent(atMs, wantedMs);
-    const run = new Survey(store.index, { prefix, since, compactAt: compactAt ?? revision });
+    const run = new SpaceAnalysis(store.index, { prefix, since, compactAt: compactAt ?? revision });
     for (let workedMs = 0, steps = 0; ; await member.pause(pauseMs)) {
       if (member.stopping) throw refuse("stopped");
       const beganMs = member.monotonicMs();

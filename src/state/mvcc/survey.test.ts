@@ -3,10 +3,15 @@ import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { SeededRng } from "../../base/rng";
 import { compactFully, put, rangeOf, remove, reopened } from "../test-support";
-import { type Findings, Survey, type SurveyQuery } from "./survey";
+import { type Findings, SpaceAnalysis, type SpaceAnalysisQuery } from "./survey";
 
-function survey(state: StateMachine, query: Partial<SurveyQuery> = {}): Findings {
-  const run = new Survey(state.store.index, { prefix: "", since: 0, compactAt: state.revision, ...query });
+function survey(state: StateMachine, query: Partial<SpaceAnalysisQuery> = {}): Findings {
+  const run = new SpaceAnalysis(state.store.index, {
+    prefix: "",
+    since: 0,
+    compactAt: state.revision,
+    ...query,
+  });
   for (;;) {
     const findings = run.next(97);
     if (findings !== undefined) return findings;

@@ -12,23 +12,23 @@ import { Usage } from "./usage";
 
 const groupsMax = 30;
 const keysMax = 10;
-/** The survey descends at most this many path segments ("/"-separated) below a prefix. */
+/** The analysis descends at most this many path segments ("/"-separated) below a prefix. */
 const levelsMax = 6;
 
 type Index = Pick<KeyIndex, "walk" | "countEntries">;
 
-/** The parameters of a survey. `prefix` is a binary string, with one character per byte. */
-export interface SurveyQuery {
+/** The parameters of an analysis. `prefix` is a binary string, with one character per byte. */
+export interface SpaceAnalysisQuery {
   readonly prefix: string;
   /** Versions after this revision count as recent. */
   readonly since: Revision;
-  /** The survey estimates how much a compaction at this revision would free. */
+  /** The analysis estimates how much a compaction at this revision would free. */
   readonly compactAt: Revision;
 }
 
 /** The space used by all keys with a common prefix. */
 export class Group extends Usage {
-  /** The size of the stored versions that were written after `SurveyQuery.since`. */
+  /** The size of the stored versions that were written after `SpaceAnalysisQuery.since`. */
   recentBytes = 0;
 
   constructor(public prefix: string) {
@@ -91,9 +91,9 @@ class Best<Item> {
   }
 }
 
-export class Survey {
+export class SpaceAnalysis {
   readonly #index: Index;
-  readonly #query: SurveyQuery;
+  readonly #query: SpaceAnalysisQuery;
   readonly #high: string | undefined;
   readonly #level: string;
   #from: string;
@@ -111,7 +111,7 @@ export class Survey {
   readonly #heaviest: Cause[] = [];
   readonly #compactable = { versions: 0, bytes: 0 };
 
-  constructor(index: Index, query: SurveyQuery) {
+  constructor(index: Index, query: SpaceAnalysisQuery) {
     this.#index = index;
     this.#query = query;
     this.#from = query.prefix;
