@@ -68,17 +68,15 @@ export function responsePrefix(header: Uint8Array, idField: Uint8Array): Uint8Ar
   return out;
 }
 
+export interface ControlFields {
+  readonly created?: boolean;
+  readonly canceled?: boolean;
+  readonly compactRevision?: number;
+  readonly reason?: string;
+}
+
 /** A response without events. */
-export function controlResponse(
-  header: Uint8Array,
-  watchId: bigint,
-  about: {
-    readonly created?: boolean;
-    readonly canceled?: boolean;
-    readonly compactRevision?: number;
-    readonly reason?: string;
-  },
-): Uint8Array {
+export function controlResponse(header: Uint8Array, watchId: bigint, about: ControlFields): Uint8Array {
   const parts = [headerField(header), watchIdField(watchId)];
   if (about.created === true) parts.push(createdField);
   if (about.canceled === true) parts.push(canceledField);

@@ -267,9 +267,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 1,
     patches: [
       {
-        file: "src/watch/hub.ts",
-        find: "startRevision === 0 ? this.#revision + 1 : startRevision,",
-        replace: "startRevision + 1 + (startRevision === 0 ? this.#revision : 0),",
+        file: "src/watch/registry.ts",
+        find: "startRevision === 0 ? current + 1 : startRevision;",
+        replace: "startRevision + 1 + (startRevision === 0 ? current : 0);",
       },
     ],
   },
@@ -280,9 +280,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: (options) => schedulingOf(options) === "saturated" && options.workload.watchStreams > 0,
     patches: [
       {
-        file: "src/watch/hub.ts",
-        find: "this.#fallBehind(watcher, wanted.revision);",
-        replace: "this.#fallBehind(watcher, wanted.revision + 1);",
+        file: "src/watch/live-delivery.ts",
+        find: "this.#queue.defer(watcher, wanted.revision);",
+        replace: "this.#queue.defer(watcher, wanted.revision + 1);",
       },
     ],
   },
@@ -292,9 +292,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 4,
     patches: [
       {
-        file: "src/watch/hub.ts",
-        find: "    for (const watcher of stream.watchers.values()) if (!this.#isCurrent(watcher)) return;\n    this.#answer(stream, noWatcher, {});",
-        replace: "    this.#answer(stream, noWatcher, {});",
+        file: "src/watch/progress.ts",
+        find: "    for (const watcher of stream.watchers.values()) if (!this.#isCurrent(watcher)) return;\n    this.#responder.answer(stream, noWatcher, {});",
+        replace: "    this.#responder.answer(stream, noWatcher, {});",
       },
     ],
   },
