@@ -15,7 +15,8 @@ if (first?.startsWith("__complete"))
   await (await import("./command/completion/complete")).runComplete(name, words);
 else if (first === "__backup-folder")
   (await import("./destination/folder-helper")).serveFolder(rest[0] ?? "");
-else if (first === "__refresh-copies") (await import("./command/init/service/copies")).refreshCopies();
+else if (first === "__refresh-copies")
+  (await import("./command/init/service/refresh-copies")).refreshCopies();
 else if (name === "etcdctl" || name === "etcdutl") await runCommand(name, await links[name](), words);
 else if (isCommandName(first)) await runCommand(`keelson ${first}`, await loadCommand(first, rest), rest);
 else {

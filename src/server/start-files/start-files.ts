@@ -184,7 +184,7 @@ export class StartFiles {
   }
 }
 
-/** The service cannot read the originals of its copies, so `command/init/service/copies.ts` reports on them. */
+/** The service cannot read the originals of its copies, so `command/init/service/refresh-copies.ts` reports on them. */
 async function checkCopies(report: string): Promise<Condition | undefined> {
   const [outdated, stats] = await Promise.all([readFile(report, "utf8"), stat(report)]).catch(() => []);
   if (stats === undefined || Date.now() - stats.mtimeMs > copiesReportMsMax)

@@ -15,36 +15,42 @@ export function withConfigRecord(text: string, file: Given["configFile"]): strin
   return recordLine.test(text) ? text.replace(recordLine, line) : `${line}\n${text}`;
 }
 
-/**
- * Returns the installed variables that were not deleted from the file, the file's variables that must not apply, and the
- * variables in which the service then differs from the file.
- */
+interface ConfigEdits {
+  /** The installed variables, without those that were deleted from the file and have not been set in another way since. */
+  readonly kept: Variables;
+  /** The file's variables that must not apply, because they are the same as when the file was last passed. */
+  readonly unedited: readonly string[];
+  /** The variables in which the service then differs from the file. */
+  readonly overridden: readonly string[];
+}
+
+/** A deletion never resets the data or log directory, because the service would start without its data. */
+const isDeletable = (name: string): boolean => /^KEELSON_(?!(?:DATA|WAL)_DIR$)/.test(name);
+
+/** `text` is the installed environment file, and `installed` has its variables. */
 export function configEdits(
   file: Given["configFile"],
   text: string | undefined,
   installed: Variables,
   copies: readonly Copy[],
-): {
-  readonly kept: Variables;
-  readonly unedited: readonly string[];
-  readonly overridden: readonly string[];
-} {
+): ConfigEdits {
   const record = recordLine.exec(text ?? "")?.[0];
-  if (!file || !(record || copies.some((copy) => copy.isConverted)))
-    return { kept: installed, unedited: [], overridden: [] };
+  // Release 0.5.0 converted configuration files without a record.
+  const isFirstFile = record === undefined && !copies.some((copy) => copy.isConverted);
+  if (file === undefined || isFirstFile) return { kept: installed, unedited: [], overridden: [] };
   // Without a record, any difference may be a later setting.
-  const had = (name: string, sum = "") => record?.includes(` ${flagOf(name)}:${sum}`) ?? true;
+  const lastFileHad = (name: string, sum = "") => record?.includes(` ${flagOf(name)}:${sum}`) ?? true;
   const copiesOf = (name: string) => copies.filter((one) => one.variable === name && isInUse(one, installed));
+  // The file names originals, while the installed variables name their copies.
   const current = mapFiles(
     installed,
     (path, name) => copiesOf(name).find((copy) => copy.path === path)?.original ?? path,
   );
-  const unedited = Object.keys(file.settings).filter((name) => had(name, sumOf(file.settings[name])));
-  const isDeleted = (name: string) =>
-    /^KEELSON_(?!(?:DATA|WAL)_DIR$)/.test(name) && had(name) && !(name in file.settings);
+  const unedited = Object.keys(file.settings).filter((name) => lastFileHad(name, sumOf(file.settings[name])));
+  const isDeleted = (name: string) => isDeletable(name) && lastFileHad(name) && !(name in file.settings);
   // A copy without an original is from 0.5.0, and so is older than the record.
   const isSetLater = (name: string) =>
-    !record || (!had(name, sumOf(current[name])) && copiesOf(name).every((copy) => copy.original));
+    !record || (!lastFileHad(name, sumOf(current[name])) && copiesOf(name).every((copy) => copy.original));
   const kept = without(installed, (name) => isDeleted(name) && !isSetLater(name));
   const differing = unedited.filter((name) => (current[name] ?? "") !== file.settings[name]);
   return { kept, unedited, overridden: [...differing, ...Object.keys(kept).filter(isDeleted)] };

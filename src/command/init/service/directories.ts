@@ -46,32 +46,45 @@ export interface Layout {
   readonly contents: readonly Contents[];
 }
 
+/** One directory of a {@link Layout}. */
+interface Place {
+  readonly present: string;
+  readonly target: string;
+}
+
 /**
  * A directory that the service can reach stays where it is, because it may be on a disk that was chosen for it. If such a
- * directory is empty, it gets the data in `movable`.
+ * directory is empty, it gets the data in `movable`. Any other directory moves to `fallback`.
  */
+function placeDirectory(path: string, fallback: string, movable: string | undefined): Place {
+  const real = realPathOf(path);
+  const spellings = real === resolve(path) ? [path] : [path, real];
+  const reachable = spellings.find(isVisibleToService);
+  const target = resolve(reachable ?? fallback);
+  const realTarget = realPathOf(target);
+  const candidates = [real, realTarget];
+  if (reachable && movable && isEmpty(real)) candidates.push(movable);
+  // A start that failed because the service has the ports leaves a directory without data.
+  const isLeftover = isEmpty(real) || (existsSync(join(real, lockFileName)) && !isEmpty(target));
+  return { present: candidates.find(isUsed) ?? (isLeftover ? realTarget : real), target };
+}
+
+/** A log inside the data directory moves with it. Any other is placed separately. */
+function placeLog(given: Directories, data: Place, movable: string | undefined): Place | undefined {
+  const { dataDirectory, walDirectory } = located(given);
+  if (given.walDirectory === undefined || walDirectory === undefined) return undefined;
+  const parent = [dataDirectory, data.present].find((path) => isWithin(path, walDirectory));
+  if (parent === undefined) return placeDirectory(given.walDirectory, join(paths.state, "wal"), movable);
+  const inner = relative(parent, walDirectory);
+  return { present: join(data.present, inner), target: join(data.target, inner) };
+}
+
 export function planLayout(given: Directories, movable: Directories | undefined): Layout {
-  const place = (path: string, fallback: string, earlier: string | undefined): [string, string] => {
-    const real = realPathOf(path);
-    const chosen = [path, ...(real === resolve(path) ? [] : [real])].find(isVisibleToService);
-    const target = resolve(chosen ?? fallback);
-    const candidates = [real, realPathOf(target), ...(chosen && earlier && isEmpty(real) ? [earlier] : [])];
-    // A start that failed because the service has the ports leaves a directory without data.
-    const isLeftover = isEmpty(real) || (existsSync(join(real, lockFileName)) && !isEmpty(target));
-    return [candidates.find(isUsed) ?? (isLeftover ? candidates[1]! : real), target];
-  };
-  const data = place(given.dataDirectory, join(paths.state, "data"), movable?.dataDirectory);
-  const asked = located(given);
-  let wal: readonly (string | undefined)[] = [];
-  if (asked.walDirectory !== undefined) {
-    const parent = [asked.dataDirectory, data[0]].find((path) => isWithin(path, asked.walDirectory!));
-    wal = parent
-      ? data.map((path) => join(path, relative(parent, asked.walDirectory!)))
-      : place(given.walDirectory!, join(paths.state, "wal"), movable?.walDirectory);
-  }
-  const present = { dataDirectory: data[0], walDirectory: wal[0] };
+  const data = placeDirectory(given.dataDirectory, join(paths.state, "data"), movable?.dataDirectory);
+  const log = placeLog(given, data, movable?.walDirectory);
+  const present = { dataDirectory: data.present, walDirectory: log?.present };
   const contents = listOf(present).flatMap((path) => contentsOf(path, listOf(present)));
-  return { present, targets: { dataDirectory: data[1], walDirectory: wal[1] }, contents };
+  return { present, targets: { dataDirectory: data.target, walDirectory: log?.target }, contents };
 }
 
 /** Throws if a directory must not be moved, or if the service could not use it. */
@@ -94,20 +107,24 @@ export function planMoves({ present, targets, contents }: Layout): Move[] {
       requireAccess(path, "enter", nearestExisting(dirname(path)));
   }
   for (const one of contents) {
-    const { foreign, link } = one;
-    // A relative link would lead elsewhere afterwards.
-    const pinned = [...foreign, process.cwd(), ...(link && !isAbsolute(readlinkSync(link)) ? [link] : [])];
-    for (const { from } of moves) {
-      const path = pinned.find((file) => isWithin(from, file));
-      if (path !== undefined)
-        throw new Error(
-          `cannot move ${from}, because it contains ${path}; ${path === link ? "make that link absolute" : "move that elsewhere"} first`,
-        );
-    }
+    requireMovable(one, moves);
     requireUsable(one);
   }
   for (const move of moves) checkMove(move);
   return moves;
+}
+
+/** Throws if a move would take along another program's file, the working directory or a relative link. */
+function requireMovable({ foreign, link }: Contents, moves: readonly Move[]): void {
+  // A relative link would lead elsewhere afterwards.
+  const pinned = [...foreign, process.cwd(), ...(link && !isAbsolute(readlinkSync(link)) ? [link] : [])];
+  for (const { from } of moves) {
+    const path = pinned.find((file) => isWithin(from, file));
+    if (path !== undefined)
+      throw new Error(
+        `cannot move ${from}, because it contains ${path}; ${path === link ? "make that link absolute" : "move that elsewhere"} first`,
+      );
+  }
 }
 
 function checkMove({ from, to }: Move): void {

@@ -7,18 +7,15 @@ import { hasRingFile, readRingFile } from "../../../storage/encryption/ring-file
 import { whileWaiting } from "../../framework/progress";
 import { isSameFile } from "../../running-server";
 import { readVariablesFile, type Variables, withVariables } from "./environment-file";
+import { decideWait, isOverdue } from "./rules/restart";
 import { type Readiness, readinessOf, readService, type RunningMember } from "./running-member";
 import { flagOf, givenBy, otherVariables, type Warn, without } from "./settings";
 import { isExecutableInstalled, type Plan, restartService } from "./steps";
-import type { Survey } from "./survey";
+import type { MachineSurvey } from "./survey";
 import { installCommand, installFile, paths, run, textIn, unitProperty, unitVariables } from "./system";
 import { restarterOf } from "./terminal-member";
 import { forget } from "./unfinished";
 
-const startTimeoutMs = 600_000;
-/** A member that did not serve before may be waiting for machines that are set up after this one. */
-const peersTimeoutMs = 10_000;
-const blockedTimeoutMs = 45_000;
 /** After this time, the installed settings are presumed to have worked, even if no run has seen that. */
 const previousSettingsMsMax = 86_400_000;
 const logHint = 'see "journalctl -u keelson"';
@@ -47,7 +44,11 @@ function settingsOf({ environment }: RunningMember): string {
   );
 }
 
-export async function executePlan(survey: Survey, { steps }: Plan, wasServing: boolean): Promise<Readiness> {
+export async function executePlan(
+  survey: MachineSurvey,
+  { steps }: Plan,
+  wasServing: boolean,
+): Promise<Readiness> {
   const { options, running } = survey;
   const resume = steps.length > 0 && running !== undefined ? prepareReturn(survey, running) : undefined;
   const savedAtMs = statSync(paths.previousEnvironment, { throwIfNoEntry: false })?.mtimeMs ?? 0;
@@ -65,35 +66,51 @@ export async function executePlan(survey: Survey, { steps }: Plan, wasServing: b
     }
     readiness = await awaitMember(options, wasServing);
   } catch (error) {
-    const advice = (): string =>
-      `Fix the cause, and run ${installCommand} with any corrected flags after "--".${returnHint()}`;
-    const back = async (): Promise<string> => {
-      if (resume === undefined) return `${options.name} is not serving. ${advice()}`;
-      for (const undo of undos) await whileWaiting("Undoing the changes", Promise.try(undo));
-      if (!isUpgrade) return resume();
-      return resume().then(
-        (text) => (isExecutableInstalled() ? text : `${text} The previous executable was restored.`),
-        () => {
-          // The upgrade of the last member raises the feature level, and the previous release cannot open such data.
-          installFile(paths.executable, readFileSync("/proc/self/exe"), 0o755);
-          return resume(paths.executable);
-        },
-      );
-    };
-    const outcome = await back().catch(
-      (second: unknown) =>
-        `The return to the previous settings failed too: ${messageOf(second)}. ${advice()}`,
-    );
+    const outcome =
+      resume === undefined
+        ? `${options.name} is not serving. ${retryHint()}`
+        : await rollBack(undos, resume, isUpgrade);
     throw new Error(`${messageOf(error)}. ${outcome}`, { cause: error });
   }
-  // The member is left running, because it may only be slow, or its peers may be down.
-  if (readiness.state === "unreachable" || (wasServing && readiness.state !== "in sync"))
+  if (isOverdue({ state: readiness.state, wasServing }))
     throw new Error(`${options.name} is not in sync: ${readiness.reason}; ${logHint}.${returnHint()}`);
   return readiness;
 }
 
+const retryHint = (): string =>
+  `Fix the cause, and run ${installCommand} with any corrected flags after "--".${returnHint()}`;
+
+/** Starts the member with its previous settings, and describes the result. */
+type Resume = (executable?: string) => Promise<string>;
+
+/** Undoes the steps and starts what ran before. Returns a description of the result, even if that fails too. */
+async function rollBack(
+  undos: readonly (() => unknown)[],
+  resume: Resume,
+  isUpgrade: boolean,
+): Promise<string> {
+  try {
+    for (const undo of undos) await whileWaiting("Undoing the changes", Promise.try(undo));
+    return await (isUpgrade ? resumeAfterUpgrade(resume) : resume());
+  } catch (error) {
+    return `The return to the previous settings failed too: ${messageOf(error)}. ${retryHint()}`;
+  }
+}
+
+async function resumeAfterUpgrade(resume: Resume): Promise<string> {
+  let outcome: string;
+  try {
+    outcome = await resume();
+  } catch {
+    // The upgrade of the last member raises the feature level, and the previous release cannot open such data.
+    installFile(paths.executable, readFileSync("/proc/self/exe"), 0o755);
+    return resume(paths.executable);
+  }
+  return isExecutableInstalled() ? outcome : `${outcome} The previous executable was restored.`;
+}
+
 /** Throws unless the service runs as this run has asked. Only its process shows all that drop-ins override. */
-export function requireInEffect({ text, requested }: Survey, warn: Warn): void {
+export function requireInEffect({ text, requested }: MachineSurvey, warn: Warn): void {
   const service = readService({});
   if (service === undefined) return;
   const hint = `remove the override, which is in ${paths.environment} or in "systemctl cat keelson"`;
@@ -111,9 +128,9 @@ export function requireInEffect({ text, requested }: Survey, warn: Warn): void {
 
 /** Returns a function that starts the member as it runs now, once the steps are undone, and describes the result. */
 function prepareReturn(
-  { isService, layout, text, unfinished }: Survey,
+  { isService, layout, text, unfinished }: MachineSurvey,
   running: RunningMember,
-): (executable?: string) => Promise<string> {
+): Resume {
   const { dataDirectory } = layout.present;
   const keyId = () =>
     hasRingFile(dataDirectory, systemDisk()) && readRingFile(dataDirectory, systemDisk()).wrapped.keyId;
@@ -159,31 +176,29 @@ function prepareReturn(
 
 /** Waits for the service, or for the process `pid`. Throws if it exits, or waits for something on this machine. */
 function awaitMember(options: ServerOptions, wasServing: boolean, pid?: number): Promise<Readiness> {
-  const stateOf = (): string =>
-    pid === undefined ? unitProperty("SubState") : existsSync(`/proc/${pid}/exe`) ? "running" : "failed";
+  const isRunning = (): boolean =>
+    pid === undefined ? unitProperty("SubState") === "running" : existsSync(`/proc/${pid}/exe`);
   const wait = async (): Promise<Readiness> => {
     for (const startedAtMs = performance.now(); ; await Bun.sleep(250)) {
-      // Without a job, a dependency such as a mount has failed.
-      const isAbandoned = pid === undefined && /^0?$/.test(unitProperty("Job")) && stateOf() === "dead";
-      if (isAbandoned || /^(?:auto-restart|failed)/.test(stateOf()))
-        throw new Error(
-          pid === undefined
-            ? `${failureOfService()}; ${logHint}`
-            : `process ${pid} exited; see "journalctl -t keelson"`,
-        );
+      if (pid === undefined) requireServiceAlive();
+      else if (!isRunning()) throw new Error(`process ${pid} exited; see "journalctl -t keelson"`);
       const readiness = await readinessOf(options);
       const waitedMs = performance.now() - startedAtMs;
-      if (readiness.state === "in sync" && stateOf() === "running") return readiness;
-      if (readiness.state === "blocked" && waitedMs > blockedTimeoutMs)
-        throw new Error(`${options.name} cannot start: ${readiness.reason}`);
-      if (waitedMs > (readiness.state === "waiting" && !wasServing ? peersTimeoutMs : startTimeoutMs))
-        return readiness;
+      if (readiness.state === "in sync" && isRunning()) return readiness;
+      const verdict = decideWait({ state: readiness.state, wasServing }, waitedMs);
+      if (verdict === "fail") throw new Error(`${options.name} cannot start: ${readiness.reason}`);
+      if (verdict === "stop waiting") return readiness;
     }
   };
   return whileWaiting(`Waiting for ${options.name}`, wait());
 }
 
-function failureOfService(): string {
+function requireServiceAlive(): void {
+  // Without a job, a dependency such as a mount has failed.
+  const isAbandoned = /^0?$/.test(unitProperty("Job")) && unitProperty("SubState") === "dead";
+  const hasFailed = isAbandoned || /^(?:auto-restart|failed)/.test(unitProperty("SubState"));
+  if (!hasFailed) return;
   const code = unitProperty("ExecMainStatus");
-  return `keelson.service ${code === "0" ? "failed to start" : `exited with code ${code}`}`;
+  const failure = code === "0" ? "failed to start" : `exited with code ${code}`;
+  throw new Error(`keelson.service ${failure}; ${logHint}`);
 }

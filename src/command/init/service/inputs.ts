@@ -1,22 +1,24 @@
-/** Decides for each file that a setting names whether the service reads the original, or a copy in /etc/keelson. */
+/** Plans the copies in /etc/keelson of the files that the settings name, and checks that the service can read the others. */
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { isDeletedMount } from "../../../base/files/file-mount";
 import type { ServerOptions } from "../../../config/server-options";
-import {
-  checksumOf,
-  type CopiedFile,
-  type Copy,
-  groupOf,
-  isInUse,
-  isNeverReplaced,
-  isUnedited,
-  readCopies,
-  tokenVariable,
-  updatesOf,
-} from "./copies";
+import { checksumOf, type CopiedFile, type Copy, isInUse, isUnedited, readCopies } from "./copies";
 import type { Variables } from "./environment-file";
+import { updatesOf } from "./originals";
 import { treeOf } from "./ownership";
+import { tokenVariable } from "./rules/admin-token";
+import {
+  hasFixedPath,
+  isInstalled,
+  isMasterKey,
+  isPathFree,
+  mayUndoLaterChange,
+  type Occupant,
+  placementOf,
+  secretVariable,
+} from "./rules/copy-placement";
+import { groupOf, isNeverReplaced } from "./rules/copy-updates";
 import {
   fileFlags,
   filesIn,
@@ -29,7 +31,6 @@ import {
 } from "./settings";
 import { hasAccess, isVisibleToService, isWithin, paths, requireAccess } from "./system";
 
-const secretVariable = "KEELSON_CLUSTER_SECRET_FILE";
 const converted = { variable: "KEELSON_CONFIG_FILE", path: paths.environment, isConverted: true };
 /** As in the files of `keelson init systemd DIRECTORY`. */
 const fixedNames: Variables = {
@@ -53,7 +54,6 @@ export interface Inputs {
 /** `members` are the files that the service finds through `path`. */
 type Input = NamedFile & { readonly members: readonly string[] };
 
-const isInstalled = ({ path }: NamedFile): boolean => isWithin(paths.configuration, path);
 const nameOf = ({ variable, path }: NamedFile): string => fixedNames[variable] ?? `secrets/${basename(path)}`;
 const differs = ({ path, checksum }: CopiedFile): boolean =>
   existsSync(path) && checksumOf(readFileSync(path)) !== checksum;
@@ -131,13 +131,14 @@ function membersOf({ variable, path }: NamedFile, options: ServerOptions, setup:
   throw new Error(`${variable}: ${path} does not exist, or is not a regular file`);
 }
 
-function needsCopy(input: Input): boolean {
-  const { variable, path, members } = input;
-  if (isInstalled(input)) return false;
-  // The manual's rotation of the secret writes to the fixed path.
-  if (variable === secretVariable || !isVisibleToService(path)) return true;
-  // A master key is kept off the disk of the data on purpose.
-  if (variable.startsWith("KEELSON_ENCRYPTION_") && statSync(path).dev !== statSync("/etc").dev) return false;
+function needsCopy({ variable, path, members }: Input): boolean {
+  const placement = placementOf({
+    variable,
+    path,
+    isVisibleToService: isVisibleToService(path),
+    isKeyOnOtherDisk: isMasterKey(variable) && statSync(path).dev !== statSync("/etc").dev,
+  });
+  if (placement !== "copy unless readable") return placement === "copy";
   return ![path, ...members].filter((one) => existsSync(one)).every((one) => hasAccess("read", one));
 }
 
@@ -154,6 +155,56 @@ function copyAt(path: string, { variable, path: original, members }: Input): Cop
   return { variable, path, original, files, absent: optional.filter((one) => !existsSync(one)) };
 }
 
+function requireNoNewerCopy(input: Input, installed: Variables, unedited: readonly CopiedFile[]): void {
+  if (isInstalled(input)) return;
+  const { variable } = input;
+  const isCopyOfInput = (file: NamedFile): boolean =>
+    file.variable === variable && isInstalled(file) && file.path.endsWith(`/${nameOf(input)}`);
+  for (const { path } of filesIn(installed).filter(isCopyOfInput)) {
+    for (const file of copyAt(path, input).files) {
+      if (!differs(file)) continue;
+      const isCopyEdited = !unedited.some((one) => one.path === file.path);
+      const isCopyNewer = statSync(file.path).mtimeMs > statSync(file.original).mtimeMs;
+      if (mayUndoLaterChange({ variable, isCopyEdited, isCopyNewer }))
+        throw new Error(
+          `${file.original} differs from the installed ${file.path}, which may be newer; omit its flag, or update the installed file first`,
+        );
+    }
+  }
+}
+
+interface OtherCopies {
+  /** The files that the new settings use, including those that this run has planned so far. */
+  readonly used: readonly CopiedFile[];
+  readonly unedited: readonly CopiedFile[];
+}
+
+function occupantOf(file: CopiedFile, { used, unedited }: OtherCopies): Occupant {
+  const { path, original } = file;
+  if (used.some((one) => one.path === path && one.original !== original))
+    return "used copy of another original";
+  if (!differs(file)) return "nothing, or the same content";
+  const isOwn = unedited.some((one) => one.path === path && one.original === original);
+  return isOwn ? "unedited copy of the same original" : "other content";
+}
+
+/** Plans the copy in the first directory in which the paths of all its files are free. */
+function placeCopy(input: Input, others: OtherCopies, attempt = 1): Copy {
+  const root = join(paths.configuration, attempt === 1 ? "" : `copy-${attempt}`);
+  const copy = copyAt(join(root, nameOf(input)), input);
+  const isFree = (file: CopiedFile): boolean => {
+    if (!isWithin(root, file.path))
+      throw new Error(
+        `${input.path} refers to ${file.original}; move that file into ${dirname(input.path)}, or use its absolute path`,
+      );
+    return isPathFree(input.variable, occupantOf(file, others));
+  };
+  // In a directory of certificates, a remaining file would change the layout or be trusted as a CA.
+  const isWhole = treeOf(copy.path).every((path) => copy.files.some((file) => isWithin(path, file.path)));
+  if (hasFixedPath(input.variable)) return copy;
+  return isWhole && copy.files.every(isFree) ? copy : placeCopy(input, others, attempt + 1);
+}
+
 /** `installed` has the variables of the environment file. Throws if the service could not read a file. */
 export function planInputs(
   { variables, configFile }: Given,
@@ -166,53 +217,17 @@ export function planInputs(
   const inputs = filesIn(variables).map((file) => ({ ...file, members: membersOf(file, options, setup) }));
   const copiedGroups = new Set(inputs.filter(needsCopy).map(({ variable }) => groupOf(variable)));
   const unedited = known.flatMap(({ files }) => files).filter(isUnedited);
+  const stillUsed = known.filter((copy) => isInUse(copy, variables));
   const made: Copy[] = [];
-
-  /** An old command line must not undo a later edit, or a rotation of the secret. */
-  function requireNoNewerCopy(input: Input): void {
-    for (const { variable, path } of filesIn(installed).filter(isInstalled)) {
-      if (variable !== input.variable || !path.endsWith(`/${nameOf(input)}`) || isInstalled(input)) continue;
-      const isNewer = (file: CopiedFile): boolean =>
-        !isNeverReplaced(variable) &&
-        !unedited.some((one) => one.path === file.path) &&
-        statSync(file.path).mtimeMs > statSync(file.original).mtimeMs;
-      const file = copyAt(path, input).files.find(
-        (one) => differs(one) && (variable === secretVariable || isNewer(one)),
-      );
-      if (file !== undefined)
-        throw new Error(
-          `${file.original} differs from the installed ${file.path}, which may be newer; omit its flag, or update the installed file first`,
-        );
-    }
-  }
-
-  /** Only an unedited copy of the same original is replaced. Otherwise the new one gets another directory. */
-  function place(input: Input, attempt = 1): Copy {
-    const root = join(paths.configuration, attempt === 1 ? "" : `copy-${attempt}`);
-    const copy = copyAt(join(root, nameOf(input)), input);
-    const others = [...made, ...known.filter((one) => isInUse(one, variables))].flatMap(({ files }) => files);
-    const isFree = (file: CopiedFile): boolean => {
-      if (!isWithin(root, file.path))
-        throw new Error(
-          `${input.path} refers to ${file.original}; move that file into ${dirname(input.path)}, or use its absolute path`,
-        );
-      if (others.some((one) => one.path === file.path && one.original !== file.original)) return false;
-      const isOwn = unedited.some((one) => one.path === file.path && one.original === file.original);
-      return !differs(file) || (isOwn && !isNeverReplaced(input.variable));
-    };
-    // In a directory of certificates, a remaining file would change the layout or be trusted as a CA.
-    const isWhole = treeOf(copy.path).every((path) => copy.files.some((file) => isWithin(path, file.path)));
-    return input.variable === secretVariable || (isWhole && copy.files.every(isFree))
-      ? copy
-      : place(input, attempt + 1);
-  }
 
   const files = [...setup.absoluteFiles];
   for (const path of files) requireAccess("KEELSON_APPLY_FILE", "read", path);
   for (const input of inputs) {
-    requireNoNewerCopy(input);
-    if (copiedGroups.has(groupOf(input.variable)) && !isInstalled(input)) made.push(place(input));
-    else {
+    requireNoNewerCopy(input, installed, unedited);
+    if (copiedGroups.has(groupOf(input.variable)) && !isInstalled(input)) {
+      const used = [...made, ...stillUsed].flatMap((copy) => copy.files);
+      made.push(placeCopy(input, { used, unedited }));
+    } else {
       // A file that this run writes may not exist yet.
       for (const path of input.members)
         if (!changed.some((file) => file.path === path)) requireAccess(input.variable, "read", path);

@@ -1,21 +1,22 @@
 /** `keelson init systemd --install`: makes this machine's member a service, or applies changes to that service. */
 import { existsSync, rmSync } from "node:fs";
+import { assert } from "../../../base/assert";
 import { messageOf } from "../../../base/errors";
 import type { DirectoryLock } from "../../../storage/lock";
 import { readConnection } from "../../connection-flags";
 import { confirm } from "../../framework/confirm";
 import { complain, printLines } from "../../framework/output";
-import { refreshCopies } from "./copies";
 import { executePlan, requireInEffect, returnHint } from "./execute";
+import { refreshCopies } from "./refresh-copies";
+import { exitCodeOf, stopRuleOf } from "./rules/restart";
 import { checkStop, type Credentials, type StopCheck } from "./running-member";
 import type { Warn } from "./settings";
 import { type Plan, planSteps } from "./steps";
-import { type Survey, surveyMachine } from "./survey";
+import { type MachineSurvey, surveyMachine } from "./survey";
 import { installCommand, lockInstallation, paths, run } from "./system";
 
 /** That of RHEL 8. The unit's `@system-service` is unknown before it. */
 const oldestSystemd = 239;
-const notInSyncExitCode = 3;
 
 export interface InstallFlags {
   readonly yes: boolean | undefined;
@@ -30,13 +31,7 @@ export async function installService(
   serverFlags: readonly string[],
   flags: InstallFlags,
 ): Promise<number | void> {
-  if (!existsSync("/run/systemd/system")) throw new Error("--install requires a machine that runs systemd");
-  if (process.getuid?.() !== 0) throw new Error("--install requires root; run it with sudo");
-  if (!Bun.isStandaloneExecutable)
-    throw new Error('--install requires the executable; build it with "npm run build"');
-  const version = Number(/\d+/.exec(run("systemctl", "--version")));
-  if (version < oldestSystemd)
-    throw new Error(`--install requires systemd ${oldestSystemd} or later, but this machine has ${version}`);
+  requireSupportedMachine();
   const warnings: string[] = [];
   // They are printed at once, because they may explain a refusal.
   const warn = (warning: string): void => {
@@ -51,12 +46,7 @@ export async function installService(
   let { survey, plan, wasServing } = await prepare(serverFlags, flags, { login, token }, warn);
   const { name } = survey.options;
   const steps = textsOf(plan);
-  show(steps.length === 0 ? "keelson.service is up to date." : `Plan for ${name}:`);
-  for (const [at, text] of steps.entries()) {
-    const [first, ...details] = text.split("\n");
-    show(`${String(at + 1).padStart(3)}. ${first}`);
-    for (const detail of details) show(`       ${detail}`);
-  }
+  for (const line of previewOf(name, steps)) show(line);
   const report = { name, steps, warnings, dryRun: flags.dryRun === true };
   if (report.dryRun) return printLines([isJson ? JSON.stringify(report) : "Dry run: nothing was changed."]);
 
@@ -73,27 +63,54 @@ export async function installService(
   const inSync = state === "in sync";
   refreshCopies(lock);
   requireInEffect(survey, warn);
-  if (inSync)
-    for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
-      rmSync(path, { force: true });
-  else if (survey.hasData && returnHint() !== "") complain(returnHint().trim());
-  else if (!survey.hasData)
-    show(
-      `Set up any remaining machines. If backups go to a directory outside ${paths.backups}, run this command again once ${name} is in sync.`,
-    );
-  // A new member learns the backup schedule only from its cluster.
-  if (inSync && !survey.hasData) {
-    await Bun.sleep(2 * survey.options.backendBatchIntervalMs);
-    const isComplete = await surveyMachine([], warn).then(
-      (next) => planSteps(next, warn).steps.length === 0,
-      (error: unknown) => warn(messageOf(error)),
-    );
-    if (isComplete === false)
-      warn(`the service cannot write to the cluster's backup directory yet; run "${installCommand}" again`);
-  }
+  if (inSync) await finishInstallation(survey, warn);
+  else showNextSteps(survey, show);
   const summary = `${name} is running as keelson.service, ${inSync ? "and is in sync." : `but is not ready yet: ${reason}`}`;
   printLines([isJson ? JSON.stringify({ ...report, inSync, reason }) : summary]);
-  return inSync || !survey.hasData || flags.force === true ? 0 : notInSyncExitCode;
+  return exitCodeOf({ inSync, hasData: survey.hasData, isForced: flags.force === true });
+}
+
+function requireSupportedMachine(): void {
+  if (!existsSync("/run/systemd/system")) throw new Error("--install requires a machine that runs systemd");
+  if (process.getuid?.() !== 0) throw new Error("--install requires root; run it with sudo");
+  if (!Bun.isStandaloneExecutable)
+    throw new Error('--install requires the executable; build it with "npm run build"');
+  const version = Number(/\d+/.exec(run("systemctl", "--version")));
+  if (version < oldestSystemd)
+    throw new Error(`--install requires systemd ${oldestSystemd} or later, but this machine has ${version}`);
+}
+
+function previewOf(name: string, steps: readonly string[]): string[] {
+  if (steps.length === 0) return ["keelson.service is up to date."];
+  const lines = steps.flatMap((text, at) => {
+    const [first, ...details] = text.split("\n");
+    return [`${String(at + 1).padStart(3)}. ${first}`, ...details.map((detail) => `       ${detail}`)];
+  });
+  return [`Plan for ${name}:`, ...lines];
+}
+
+/** A member that is in sync has shown that its settings work, so the files for a recovery are deleted. */
+async function finishInstallation({ hasData, options }: MachineSurvey, warn: Warn): Promise<void> {
+  for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
+    rmSync(path, { force: true });
+  if (hasData) return;
+  // A new member learns the backup schedule only from its cluster, so the survey is repeated after its next commit.
+  await Bun.sleep(2 * options.backendBatchIntervalMs);
+  const next = await surveyMachine([], warn).catch((error: unknown) => warn(messageOf(error)));
+  if (next !== undefined && planSteps(next, warn).steps.length > 0)
+    warn(`the service cannot write to the cluster's backup directory yet; run "${installCommand}" again`);
+}
+
+/** Tells the operator what to do about a member that is running, but is not in sync. */
+function showNextSteps({ hasData, options }: MachineSurvey, show: (line: string) => void): void {
+  if (hasData) {
+    const hint = returnHint().trim();
+    if (hint !== "") complain(hint);
+  } else {
+    show(
+      `Set up any remaining machines. If backups go to a directory outside ${paths.backups}, run this command again once ${options.name} is in sync.`,
+    );
+  }
 }
 
 /** Waits for a refresh of the copies, which is brief. */
@@ -112,17 +129,21 @@ async function prepare(
   { force }: InstallFlags,
   credentials: Credentials,
   warn: Warn,
-): Promise<{ survey: Survey; plan: Plan; wasServing: boolean }> {
+): Promise<{ survey: MachineSurvey; plan: Plan; wasServing: boolean }> {
   const survey = await surveyMachine(serverFlags, warn);
   const plan = planSteps(survey, warn);
-  if (!plan.stopsMember || !survey.hasData || force === true) return { survey, plan, wasServing: false };
   const { running, options } = survey;
-  const changesTls =
-    options.managed !== undefined &&
-    running?.options.listenPeerEndpoints[0]?.scheme !== options.listenPeerEndpoints[0]?.scheme;
-  const check: StopCheck = changesTls
-    ? { kind: "refused", reason: "Members with and without TLS cannot reach each other" }
-    : await checkStop(running!, credentials);
+  const rule = stopRuleOf({
+    stopsMember: plan.stopsMember,
+    hasData: survey.hasData,
+    isForced: force === true,
+    isManaged: options.managed !== undefined,
+    changesPeerTls:
+      running?.options.listenPeerEndpoints[0]?.scheme !== options.listenPeerEndpoints[0]?.scheme,
+  });
+  if (rule.kind === "no check") return { survey, plan, wasServing: false };
+  assert(running !== undefined, "a plan can stop only a running member");
+  const check: StopCheck = rule.kind === "refused" ? rule : await checkStop(running, credentials);
   if (check.kind === "refused")
     throw new Error(
       `${check.reason.replace(/\.?$/, ".")} Nothing was changed. If downtime is acceptable, pass --force.`,

@@ -11,9 +11,9 @@ import { BucketStore } from "../../../destination/bucket-store";
 import { probe } from "../../../destination/checked";
 import { isUrl, parseDestination, parseFileName } from "../../../destination/destination";
 import { s3AccessProvider } from "../../../destination/s3-access";
-import type { StoredNeeds } from "./continuity";
 import type { Variables } from "./environment-file";
 import { treeOf } from "./ownership";
+import { areIssuerFilesRequired, type BackupLocations, locationChecksOf } from "./rules/backups";
 import { listenersOf } from "./running-member";
 import type { Warn } from "./settings";
 import {
@@ -138,38 +138,30 @@ export function checkLogsAndSockets({ options, former, dataDirectories }: Output
 }
 
 interface Dependencies {
-  readonly needs: StoredNeeds | undefined;
-  /** The backup destinations that the settings name, which may replace the stored ones. */
-  readonly declared: readonly string[] | undefined;
-  /** Where a member without data looks for backups. */
-  readonly sources: readonly string[];
-  /** Whether the run could be the cause of a problem. One that the service has already must not prevent an upgrade or a repair. */
-  readonly isStrict: boolean;
+  readonly backups: BackupLocations;
+  readonly issuerFiles: readonly string[];
 }
 
+/** Returns the backup directories. Throws if a required check fails, and warns of any other failure. */
 export async function checkDependencies(
-  { needs, declared, sources, isStrict }: Dependencies,
+  { backups, issuerFiles }: Dependencies,
+  isStrict: boolean,
   context: OutputContext,
   warn: Warn,
 ): Promise<Output[]> {
-  const check = <Result>(work: () => Result | Promise<Result>, refuses: boolean): Promise<Result | void> =>
-    Promise.try(work).catch((error: unknown) => (refuses ? Promise.reject(error) : warn(messageOf(error))));
-  const hasSetup = context.options.applyFile !== undefined;
-  for (const path of needs?.issuerFiles ?? [])
-    await check(() => requireAccess("single sign-on", "read", path), isStrict && !hasSetup);
+  const check = <Result>(work: () => Result | Promise<Result>, isRequired: boolean): Promise<Result | void> =>
+    Promise.try(work).catch((error: unknown) => {
+      if (isRequired) throw error;
+      warn(messageOf(error));
+    });
+  const requiresIssuers = areIssuerFilesRequired(isStrict, context.options.applyFile !== undefined);
+  for (const path of issuerFiles)
+    await check(() => requireAccess("single sign-on", "read", path), requiresIssuers);
   const outputs: Output[] = [];
-  const written = new Set([...(declared ?? []), ...(needs?.destinations ?? [])]);
-  for (const to of written) {
-    const output = await check(
-      () => checkDestination(to, true, context),
-      isStrict && (declared?.includes(to) ?? true),
-    );
-    if (!isUrl(to)) outputs.push({ ...(output ?? { directory: to }), isBackup: true });
-  }
-  for (const from of new Set(sources).difference(written)) {
-    await check(() => checkDestination(from, false, context), isStrict);
-    // The restored schedule will write there.
-    if (!isUrl(from)) outputs.push({ directory: from, isBackup: true });
+  for (const { location, writes, isRequired } of locationChecksOf(backups, isStrict)) {
+    const output = await check(() => checkDestination(location, writes, context), isRequired);
+    // A source is an output too, because the restored schedule will write there.
+    if (!isUrl(location)) outputs.push({ ...(output ?? { directory: location }), isBackup: true });
   }
   return outputs;
 }

@@ -24,6 +24,13 @@ export interface Contents {
   readonly link?: string | undefined;
 }
 
+/** Without these limits, the member's user could obtain any directory by linking to it. */
+function mayFollowLink(path: string, linkUid: number, isBehindLink: boolean): boolean {
+  const target = statSync(path, { throwIfNoEntry: false });
+  if (!target?.isDirectory() || isBehindLink) return false;
+  return linkUid === 0 || [linkUid, serviceIds().uid].includes(target.uid);
+}
+
 /** A directory of a member, followed by those that it contains or links to. `others` are its other directories. */
 export function contentsOf(directory: string, others: readonly string[], link?: string): Contents[] {
   const [own, foreign, nested]: [string[], string[], Contents[]] = [[], [], []];
@@ -33,13 +40,7 @@ export function contentsOf(directory: string, others: readonly string[], link?: 
     if (stats === undefined || name === "lost+found" || others.includes(path)) continue;
     if (!ownNames.some((pattern) => pattern.test(name))) foreign.push(path);
     else if (stats.isSymbolicLink()) {
-      const target = statSync(path, { throwIfNoEntry: false });
-      // Otherwise the member's user could obtain any directory by linking to it.
-      if (
-        !target?.isDirectory() ||
-        link !== undefined ||
-        (stats.uid !== 0 && ![stats.uid, serviceIds().uid].includes(target.uid))
-      )
+      if (!mayFollowLink(path, stats.uid, link !== undefined))
         throw new Error(
           `${path} is a link to ${realPathOf(path)}, which is not a directory of the same owner`,
         );
@@ -62,8 +63,9 @@ export function requireUsable(contents: Contents): void {
   const { directory, foreign } = contents;
   if (!isShared(contents) || hasAccess("write to", directory)) return;
   const { uid, gid, mode } = statSync(directory);
+  const groupHasExtraAccess = ((mode >> 3) & ~mode & 0o7) !== 0;
   // Changing the directory's group would take access away from its current group.
-  if (gid !== uid && ((mode >> 3) & ~mode & 0o7) !== 0)
+  if (gid !== uid && groupHasExtraAccess)
     requireAccess(`${foreign[0]} belongs to another program`, "write to", directory);
 }
 

@@ -4,6 +4,7 @@
  */
 import { existsSync, lchownSync, lstatSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { assert } from "../../../base/assert";
 import { keelsonVersion } from "../../../base/version";
 import { isFlagName } from "../../../config/flags";
 import { shown } from "../../../config/secret-settings";
@@ -16,8 +17,9 @@ import { listOf, located } from "./directories";
 import { readVariablesFile } from "./environment-file";
 import { moveDirectory, settleMove } from "./move-directory";
 import { handOver, handOverData, isShared, type OnUndo, treeOf } from "./ownership";
+import { type ChangeFacts, serviceChangesOf } from "./rules/restart";
 import { flagOf, type Warn } from "./settings";
-import type { Survey } from "./survey";
+import type { MachineSurvey } from "./survey";
 import { hasServiceUser, installFile, paths, run, textIn, unitProperty } from "./system";
 import { stopProcess } from "./terminal-member";
 import { forget, remember } from "./unfinished";
@@ -63,7 +65,7 @@ export function restartService(): void {
 }
 
 /** The steps that leave a running member alone. */
-function preparationsOf(survey: Survey, warn: Warn): Step[] {
+function preparationsOf(survey: MachineSurvey, warn: Warn): Step[] {
   const { missing, leftover } = survey.inputs;
   return [
     ...stepIf(
@@ -92,7 +94,7 @@ function preparationsOf(survey: Survey, warn: Warn): Step[] {
 }
 
 /** Stops a member that was started by hand, moves its data, and makes the service's user the owner of its files. */
-function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasData }: Survey): Step[] {
+function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasData }: MachineSurvey): Step[] {
   const directories = listOf(located(layout.targets));
   const shared = layout.contents
     .filter(isShared)
@@ -134,15 +136,25 @@ function takeOverOf({ running, unfinished, moves, layout, outputs, former, hasDa
   ];
 }
 
-export function planSteps(survey: Survey, warn: Warn): Plan {
+function memberStateOf({ running, isService }: MachineSurvey): ChangeFacts["member"] {
+  if (running === undefined) return "stopped";
+  return isService ? "service" : "started by hand";
+}
+
+export function planSteps(survey: MachineSurvey, warn: Warn): Plan {
   const { running, isService, text, moves } = survey;
   if (isService && moves.length > 0)
     throw new Error(`keelson.service is running; stop it before ${moves[0]!.from} is moved`);
   const preparations = preparationsOf(survey, warn);
   const copies = JSON.stringify(survey.inputs.copies);
-  const takesOver = !isService && (running !== undefined || moves.length > 0 || existsSync(paths.unfinished));
-  const writesSettings = textIn(paths.environment) !== text || takesOver;
-  const starts = !isService || preparations.length > 0 || writesSettings || isOutdated(survey);
+  const { takesOver, writesSettings, start } = serviceChangesOf({
+    member: memberStateOf(survey),
+    movesData: moves.length > 0,
+    wasInterrupted: existsSync(paths.unfinished),
+    hasPreparations: preparations.length > 0,
+    changesSettings: textIn(paths.environment) !== text,
+  });
+  const starts = start === "always" || isOutdated(survey);
   const steps = [
     ...preparations,
     ...stepIf(
@@ -177,7 +189,8 @@ export function isExecutableInstalled(): boolean {
 }
 
 /** Whether something that the service reads at its start has changed since then. */
-function isOutdated({ running, options, text, inputs, layout }: Survey): boolean {
+function isOutdated({ running, options, text, inputs, layout }: MachineSurvey): boolean {
+  assert(running !== undefined, "only a running service can be outdated");
   const changedAtMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.ctimeMs ?? 0;
   const startedAtMs = changedAtMs(join(layout.present.dataDirectory, lockFileName));
   const dropIns = treeOf(dirname(paths.dropIn));
@@ -185,7 +198,7 @@ function isOutdated({ running, options, text, inputs, layout }: Survey): boolean
   const variables = Object.entries(readVariablesFile(text, paths.environment));
   return (
     [...files, options.configFile?.path ?? ""].some((path) => changedAtMs(path) > startedAtMs) ||
-    variables.some(([name, value]) => running!.environment[name] !== value)
+    variables.some(([name, value]) => running.environment[name] !== value)
   );
 }
 

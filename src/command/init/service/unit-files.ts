@@ -4,7 +4,7 @@ import { deploymentFiles } from "../../../deploy/files";
 import { checksumOf } from "./copies";
 import { listOf, located, mountOf } from "./directories";
 import type { Warn } from "./settings";
-import type { Survey } from "./survey";
+import type { MachineSurvey } from "./survey";
 import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
 /** Checksums of the units of 0.3.0, and of 0.4.0 and 0.5.0. */
@@ -40,7 +40,7 @@ AccuracySec=1s
 const quoted = (path: string): string => JSON.stringify(path.replaceAll("%", "%%"));
 
 /** The text of each file by its path. */
-export function unitFilesOf(survey: Survey, warn: Warn): Map<string, string> {
+export function unitFilesOf(survey: MachineSurvey, warn: Warn): Map<string, string> {
   return new Map([
     [paths.unit, unitOf(warn)],
     [paths.dropIn, dropInOf(survey)],
@@ -51,7 +51,7 @@ export function unitFilesOf(survey: Survey, warn: Warn): Map<string, string> {
 }
 
 /** /run is empty after a boot. `RuntimeDirectory=` would also take over the files of other programs in the directory. */
-function runtimeLinesOf({ outputs, former }: Survey): string[] {
+function runtimeLinesOf({ outputs, former }: MachineSurvey): string[] {
   return outputs.flatMap(({ directory, list, isBackup }) => {
     const path = realPathOf(directory);
     // A missing backup directory, as in /run/media, means that its disk is not mounted.
@@ -106,7 +106,7 @@ function dataChecksOf(directories: readonly string[]): string[] {
  * Earlier entries stay, because the operator may have added them. All of /var/backups is listed, so that a directory which
  * is created there later needs no restart.
  */
-function dropInOf({ layout, outputs }: Survey): string {
+function dropInOf({ layout, outputs }: MachineSurvey): string {
   const outside = (all: readonly string[]): string[] =>
     all
       .map(realPathOf)

@@ -1,0 +1,79 @@
+/**
+ * Decides which of the files that the settings name are copied to /etc/keelson, and what a new copy may overwrite.
+ * `copy-updates.ts` explains the terms. A file in place is preferred, because it needs no timer and takes effect sooner.
+ */
+import type { Variables } from "../environment-file";
+import type { NamedFile } from "../settings";
+import { isWithin, paths } from "../system";
+import { isNeverReplaced } from "./copy-updates";
+
+export const secretVariable = "KEELSON_CLUSTER_SECRET_FILE";
+
+export const isMasterKey = (variable: string): boolean => variable.startsWith("KEELSON_ENCRYPTION_");
+
+/** Whether the file is in /etc/keelson already. */
+export const isInstalled = ({ path }: NamedFile): boolean => isWithin(paths.configuration, path);
+
+/** The cluster secret is always copied, and always to the same path, because the manual's rotation writes to that path. */
+export const hasFixedPath = (variable: string): boolean => variable === secretVariable;
+
+export interface PlacementFacts extends NamedFile {
+  /** The service cannot see home and temporary directories. */
+  readonly isVisibleToService: boolean;
+  /** Whether the file is a master key on another file system than /etc. */
+  readonly isKeyOnOtherDisk: boolean;
+}
+
+/** The installation is refused if the service cannot read a file that stays in place. */
+export type Placement = "in place" | "copy" | "copy unless readable";
+
+export function placementOf(file: PlacementFacts): Placement {
+  if (isInstalled(file)) return "in place";
+  if (hasFixedPath(file.variable) || !file.isVisibleToService) return "copy";
+  // A master key is kept off the disk of the data on purpose.
+  if (file.isKeyOnOtherDisk) return "in place";
+  return "copy unless readable";
+}
+
+/** Describes an installed copy that differs from the file which this run names for the same setting. */
+export interface DifferingCopy {
+  readonly variable: string;
+  /** A copy without a recorded checksum counts as edited. */
+  readonly isCopyEdited: boolean;
+  readonly isCopyNewer: boolean;
+}
+
+/** An old command line must not undo a later edit, or a rotation of the secret. Such a run is refused. */
+export function mayUndoLaterChange({ variable, isCopyEdited, isCopyNewer }: DifferingCopy): boolean {
+  if (hasFixedPath(variable)) return true;
+  // The new copy of another key gets its own path, so the installed key is not lost.
+  if (isNeverReplaced(variable)) return false;
+  return isCopyEdited && isCopyNewer;
+}
+
+/** What is at the path that a new copy would get. */
+export type Occupant =
+  | "used copy of another original"
+  | "nothing, or the same content"
+  | "unedited copy of the same original"
+  | "other content";
+
+/** If the path is not free, the copy goes to another directory (copy-2, copy-3 and so on), so that nothing is lost. */
+export function isPathFree(variable: string, occupant: Occupant): boolean {
+  if (occupant === "unedited copy of the same original") return !isNeverReplaced(variable);
+  return occupant === "nothing, or the same content";
+}
+
+/**
+ * Whether to tell the operator that a file which the service has used can be deleted. `used` lists the files that the new
+ * environment file leads to, and `inUnit` has the variables of the systemd unit.
+ */
+export function isObsolete(file: NamedFile, used: readonly string[], inUnit: Variables): boolean {
+  const { variable, path } = file;
+  // An old master key may still be needed for copies of the data.
+  if (isMasterKey(variable)) return false;
+  // The copy of a configuration file is the environment file itself.
+  if (variable.startsWith("KEELSON_CONFIG_")) return false;
+  const isUsed = variable in inUnit || used.some((one) => isWithin(path, one));
+  return isInstalled(file) && !isUsed;
+}
