@@ -49,10 +49,8 @@ export class OmittedRecords {
     const id = `${change.kind} ${change.name}`;
     const isKnown = this.#known.has(id);
     this.#known.add(id);
-    const { value, ...deletion } = change;
-    // The archive gives every change of a session key an empty value. Only deletions expect a version.
-    const isDeletion = value === undefined || (value === "" && (change.ifVersion ?? 0n) > 0n);
-    if (!isDeletion) return command;
+    if (!isDeletion(change)) return command;
+    const { value: _, ...deletion } = change;
     const isInferred = !isKnown && command.version < exactReplayLevel && this.repeats-- <= 0;
     if (isInferred && command.proposedAtMs < this.backup.takenAtMs + repeatWindowMs)
       this.#doubts.push(this.state.namedRecords.version);
@@ -77,4 +75,9 @@ export class OmittedRecords {
       );
     }
   }
+}
+
+/** The archive gives every change of a session key an empty value. Only deletions expect a version. */
+function isDeletion({ value, ifVersion = 0n }: RecordChange): boolean {
+  return value === undefined || (value === "" && ifVersion > 0n);
 }

@@ -4,30 +4,23 @@ import { open, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import { noKeys } from "../base/crypto/data-keys";
-import { decodeCommand } from "../member/requests/command-codec";
 import type { ReportProgress } from "../base/ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { uncertaintyText } from "../state/history/clock-jumps";
 import { Generation } from "../state/database/generation";
 import { StateMachine } from "../state/state-machine";
 import { encodePieces } from "../storage/encryption/sealed-file";
 import type { ImportCompression } from "../storage/etcd-files/import";
 import { openStateDatabase } from "../storage/sqlite";
 import { askAgain } from "../destination/ask-again";
-import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
-import { readSegment, readSnapshot } from "./encryption";
+import { BackupError, isDamage } from "../destination/backup-error";
+import { readSnapshot } from "./encryption";
 import { importBackup, UnusableBackup } from "./import-backup";
+import { LogReplay } from "./log-replay";
 import type { Backup } from "./manifest";
-import { OmittedRecords, RepeatedDeletion } from "./omitted-records";
-import { pointText, type RestorePlan } from "./restore-plan";
+import { RepeatedDeletion } from "./omitted-records";
+import type { RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
-import { type ArchivedEntry, pathOf, type Segment, stateOfSegment } from "./segment";
 import type { Store } from "../destination/store";
-import { TimeCut } from "./time-cut";
-
-/** How many log segments are downloaded in parallel. Most segments are small. */
-const parallelSegments = 8;
-const sweepRows = 10_000;
 
 export interface Reached {
   readonly revision: number;
@@ -125,7 +118,7 @@ export async function replayOnto(
   raiseAlarms(database, plan.backup);
   const state = StateMachine.open(database);
   observe(state);
-  if (plan.segments.length > 0) await replay(state, store, plan, progress, observe, repeats);
+  if (plan.segments.length > 0) await new LogReplay(state, store, plan, observe, repeats).run(progress);
   const { revision = state.revision } = plan.point;
   if (state.revision === revision) return state;
   const reason =
@@ -155,112 +148,4 @@ function raiseAlarms(database: Database, { alarms }: Backup): void {
       }),
     );
   state.journal.commit();
-}
-
-async function replay(
-  state: StateMachine,
-  store: Store,
-  plan: RestorePlan,
-  progress: ReportProgress,
-  observe: (state: StateMachine) => void,
-  repeats: number,
-): Promise<void> {
-  const { backup, segments, laterSegments = [], point, untilIndex = Infinity } = plan;
-  const mismatch = (file: string) =>
-    new BackupError(
-      "damaged",
-      `${store.destination}/${file} does not match backup ${backup.name}; use --backup to restore the ` +
-        "backup without the archived log",
-    );
-  if (state.appliedIndex !== backup.appliedIndex) throw mismatch(`${backup.name}.json`);
-  const cut = point.timeMs === undefined || untilIndex !== Infinity ? undefined : new TimeCut(point.timeMs);
-  const omitted = new OmittedRecords(state, backup, repeats);
-  const all = [...segments, ...laterSegments];
-  let [done, lastIndex] = [0, state.appliedIndex];
-  let previous: readonly ArchivedEntry[] = [];
-  let matchedRevision = state.revision;
-  for await (const { segment, entries, digest } of readSegments(store, all)) {
-    if (cut !== undefined && done >= segments.length) cut.isReached = true;
-    if (entries instanceof BackupError) {
-      // After the cut, segments are only searched for clock jumps. Damage there does not prevent this restore.
-      if (cut?.isReached === true) continue;
-      throw new BackupError(
-        entries.kind,
-        `${entries.message}; to restore the latest intact point, use --to-revision ${state.revision}`,
-      );
-    }
-    cut?.enter(segment);
-    if (cut?.isReached !== true && !agree(previous, entries)) {
-      throw new BackupError(
-        "damaged",
-        `${store.destination}/${pathOf(segment)} conflicts with the previous segment: two clusters have written to this series; restore a backup with --backup, or choose another --series`,
-      );
-    }
-    if (entries.length > 0) previous = entries;
-    for (const { index, term, data } of entries) {
-      if (index <= lastIndex) continue;
-      if (index > untilIndex || state.revision >= (point.revision ?? Infinity)) return;
-      lastIndex = index;
-      const command = data.length === 0 ? undefined : decodeCommand(data);
-      if (cut?.includes(command) === false) continue;
-      state.apply(index, term, omitted.replayed(command), false, data);
-      while (state.pending) state.resume();
-      while (state.compactionPending) state.compactionStep(sweepRows);
-      observe(state);
-    }
-    const isApplied = state.appliedIndex === segment.lastIndex;
-    if (isApplied && segment.revision !== 0 && segment.revision !== state.revision)
-      throw mismatch(pathOf(segment));
-    if (isApplied && digest !== undefined) {
-      omitted.compared(digest === state.digest);
-      if (digest !== state.digest) {
-        throw new BackupError(
-          "damaged",
-          `${store.destination}/${pathOf(segment)} replays differently than the cluster applied it (digest ` +
-            `${state.digest ?? "none"} instead of ${digest} at entry ${segment.lastIndex}); if the cluster is running, take a ` +
-            `new backup; to restore the latest point that matches, use --to-revision ${matchedRevision}`,
-        );
-      }
-      matchedRevision = state.revision;
-    }
-    progress(++done, all.length);
-  }
-  const uncertain = cut?.uncertainty(state);
-  if (uncertain !== undefined) {
-    throw new BackupError(
-      "invalid",
-      `cannot restore ${pointText(point)} from ${store.destination}: ${uncertaintyText(uncertain)}; specify a revision with --to-revision`,
-    );
-  }
-}
-
-/** Segments of successive leaders may overlap. They differ there only if one is from a copy of the cluster. */
-function agree(previous: readonly ArchivedEntry[], entries: readonly ArchivedEntry[]): boolean {
-  const firstIndex = previous[0]?.index ?? 0;
-  return entries.every(({ index, term, data }) => {
-    const other = previous[index - firstIndex];
-    return other === undefined || (other.term === term && Buffer.compare(other.data, data) === 0);
-  });
-}
-
-/** Yields the entries of each segment in order, or the error if its file cannot be used. */
-async function* readSegments(
-  store: Store,
-  segments: readonly Segment[],
-): AsyncIterable<{ segment: Segment; entries: ArchivedEntry[] | BackupError; digest: string | undefined }> {
-  for (let from = 0; from < segments.length; from += parallelSegments) {
-    const batch = segments.slice(from, from + parallelSegments);
-    const files = await Promise.all(batch.map((segment) => readSegment(store, segment).catch(asUnreadable)));
-    for (const [at, segment] of batch.entries()) {
-      const read = files[at]!;
-      if (read instanceof BackupError) yield { segment, entries: read, digest: undefined };
-      else yield { segment, entries: read.entries, digest: stateOfSegment(read.file)?.digest };
-    }
-  }
-}
-
-/** Returns the error if it says that a file is damaged, missing or encrypted to another key, and throws any other. */
-function asUnreadable(error: unknown): BackupError {
-  if (error instanceof MissingIdentity || isDamage(error)) return error;
-  throw error;
 }
