@@ -8,6 +8,7 @@ import {
   storedProgress,
   storedSchedule,
   storedVerifications,
+  type Verifications,
 } from "../state/backup-records";
 import { parseTiming } from "../config/backups/cron";
 import { lossText } from "./backup-state";
@@ -110,6 +111,7 @@ export function hasOtherRecipients(
   return isChanged || (newest.recipients ?? []).join() !== recipients.join();
 }
 
+/** A backup is too old after `maxAge`. By default, it is too old when the second run after it is due. */
 export function overdueAtMs({ when, maxAge }: BackupSchedule, newestAtMs: number): number {
   const maxAgeMs = parseDurationMs(maxAge);
   if (maxAgeMs !== undefined) return newestAtMs + maxAgeMs;
@@ -141,40 +143,96 @@ function readHealth(records: Records, nowMs: number): DestinationHealth[] {
   const stored = storedSchedule(records);
   if (stored?.schedule === undefined) return [];
   const { schedule, setAtMs, recipients = [], recipientChanges = 0 } = stored;
-  return schedule.to.map((destination) => {
-    const progress = storedProgress(records, destination);
-    const newest = progress?.newest;
-    const neverWorked = newest === undefined && progress?.backupProblem !== undefined;
-    const restoreProblem = progress && (progress.checkProblem ?? lossOf(progress));
-    const unrestorable = restoreProblem !== undefined;
-    const writeProblem =
-      progress?.backupProblem ?? (schedule.logInterval === "off" ? undefined : progress?.archiveProblem);
-    const recipientProblem =
-      progress !== undefined && hasOtherRecipients(progress, recipients, recipientChanges)
-        ? "no backup has finished since the recipients changed; keep any previous identity until then"
-        : undefined;
-    const verification = storedVerifications(records)[destination]?.failure;
-    const verifyProblem = verification && `the last verification failed: ${verification.problem}`;
-    const failure = [...new Set([restoreProblem, writeProblem, recipientProblem, verifyProblem])]
-      .filter((one) => one !== undefined)
-      .join("; ");
-    // Nothing has failed while that backup runs. If it takes too long, the recovery point becomes overdue.
-    const isClosingGap = failure === gapProblem;
-    return {
+  return schedule.to.map((destination) =>
+    judgeDestination({
       destination,
-      series: progress?.series,
-      newest: unrestorable ? undefined : newest,
-      unrestorable,
-      failing: failure !== "" && !isClosingGap,
-      ...(isClosingGap && { unconfirmed: true }),
-      notice: progress?.notice,
-      unencryptedBackups: progress?.unencryptedBackups,
-      dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),
-      overdue:
-        unrestorable ||
-        neverWorked ||
-        nowMs > overdueAtMs(schedule, newest?.takenAtMs ?? progress?.beganAtMs ?? setAtMs),
-      problem: failure || progress?.cleanupProblem,
-    };
-  });
+      nowMs,
+      schedule,
+      setAtMs,
+      recipients,
+      recipientChanges,
+      progress: storedProgress(records, destination),
+      failedVerification: storedVerifications(records)[destination]?.failure,
+    }),
+  );
+}
+
+export interface DestinationFacts {
+  readonly destination: string;
+  readonly nowMs: number;
+  readonly schedule: BackupSchedule;
+  /** When the schedule was last set. */
+  readonly setAtMs: number;
+  /** The public keys to which new files are encrypted, and how often they have changed. */
+  readonly recipients: readonly string[];
+  readonly recipientChanges: number;
+  /** What the leaders have recorded. Undefined until one of them has started to use the destination. */
+  readonly progress: Progress | undefined;
+  /** The failure of a trial restore or of `keelson backup verify`, unless a later verification has refuted it. */
+  readonly failedVerification: Verifications["failure"];
+}
+
+export function judgeDestination(facts: DestinationFacts): DestinationHealth {
+  const { destination, schedule, progress, nowMs } = facts;
+  const { series, newest, notice, unencryptedBackups, cleanupProblem } = progress ?? {};
+  const unrestorable = restoreProblem(facts) !== undefined;
+  const failure = failureText(facts);
+  // Nothing has failed while a backup closes a gap. If it takes too long, the recovery point becomes overdue.
+  const isClosingGap = failure === gapProblem;
+  return {
+    destination,
+    series,
+    newest: unrestorable ? undefined : newest,
+    unrestorable,
+    failing: failure !== "" && !isClosingGap,
+    ...(isClosingGap && { unconfirmed: true }),
+    notice,
+    unencryptedBackups,
+    dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),
+    overdue: unrestorable || hasNeverWorked(facts) || isTooOld(facts),
+    // Files that cannot be removed put no data at risk, so they are reported only if nothing else is wrong.
+    problem: failure || cleanupProblem,
+  };
+}
+
+/** Joins all failures, or returns "". One cause can make several kinds of work fail, so each text appears once. */
+function failureText(facts: DestinationFacts): string {
+  const problems = [
+    restoreProblem(facts),
+    writeProblem(facts),
+    recipientProblem(facts),
+    verifyProblem(facts),
+  ];
+  return [...new Set(problems)].filter((problem) => problem !== undefined).join("; ");
+}
+
+/** The latest state counts as unrestorable if the last check has failed, or has found files missing or damaged. */
+function restoreProblem({ progress }: DestinationFacts): string | undefined {
+  if (progress === undefined) return undefined;
+  return progress.checkProblem ?? lossOf(progress);
+}
+
+function writeProblem({ progress, schedule }: DestinationFacts): string | undefined {
+  if (progress?.backupProblem !== undefined) return progress.backupProblem;
+  // The last failure of the archive stays in the record when archiving is turned off.
+  return schedule.logInterval === "off" ? undefined : progress?.archiveProblem;
+}
+
+function recipientProblem({ progress, recipients, recipientChanges }: DestinationFacts): string | undefined {
+  if (progress === undefined || !hasOtherRecipients(progress, recipients, recipientChanges)) return undefined;
+  return "no backup has finished since the recipients changed; keep any previous identity until then";
+}
+
+function verifyProblem({ failedVerification }: DestinationFacts): string | undefined {
+  return failedVerification && `the last verification failed: ${failedVerification.problem}`;
+}
+
+/** A failed first backup raises the alarm at once, because the series has no earlier backup to rely on. */
+function hasNeverWorked({ progress }: DestinationFacts): boolean {
+  return progress?.newest === undefined && progress?.backupProblem !== undefined;
+}
+
+/** Without a backup, the age counts from the start of the series, or else from when the schedule was set. */
+function isTooOld({ progress, schedule, setAtMs, nowMs }: DestinationFacts): boolean {
+  return nowMs > overdueAtMs(schedule, progress?.newest?.takenAtMs ?? progress?.beganAtMs ?? setAtMs);
 }
