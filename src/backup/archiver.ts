@@ -58,23 +58,23 @@ export class Archiver {
     await leader.confirm();
     // Log time may have been set back meanwhile.
     const untilMs = Math.min(startedAtMs, leader.wallMs());
-    const { appliedIndex: lastIndex, revision, digest } = leader.state;
-    const endState =
-      digest === undefined ? undefined : { digest, databaseBytes: databaseBytesOf(leader.state) };
+    const { appliedIndex: lastIndex, revision } = leader.state;
+    const endState = endStateOf(leader.state);
     await this.#hasher.update(always);
-    const isWanted = always || this.#hasher.unrecorded !== undefined;
-    if (this.index === undefined || this.index < lastIndex || isWanted) {
+    const needsSegment = always || this.#hasher.unrecorded !== undefined;
+    if (this.index === undefined || this.index < lastIndex || needsSegment) {
       await this.guard.requireFolder();
       if (this.index === undefined || this.guard.ownSegments(this.series).areFew) {
         const segments = await this.guard.segments(this.series);
         if (segments === undefined) return "forked";
-        this.index ??= segments.findLast((one) => one.lastIndex >= one.firstIndex)?.lastIndex ?? -1;
+        this.index ??= lastArchivedIndex(segments);
         this.untilMs ??= segments.at(-1)?.untilMs;
       }
     }
-    for (let isOwed = isWanted; this.index < lastIndex || isOwed; isOwed = false) {
+    for (let isOwed = needsSegment; this.index < lastIndex || isOwed; isOwed = false) {
       if (!leader.isCurrent()) throw refuse("leaderChanged");
       if (await this.#writeSegment(this.index + 1, { lastIndex, revision, untilMs }, endState)) continue;
+      // The next entry cannot be archived, so the archive continues after the oldest backup that bridges the gap.
       const earliest: LogIndex = Math.max(this.index + 1, leader.log.firstIndex - 1);
       const { backups } = await this.catalog.filesOf(this.series);
       const base = backups.findLast(({ appliedIndex }) => appliedIndex >= earliest);
@@ -143,4 +143,15 @@ export class Archiver {
     this.untilMs = Math.max(this.untilMs ?? 0, segment.untilMs);
     return goesOn;
   }
+}
+
+/** What a segment records about the state after its last entry. Undefined while the cluster keeps no digest. */
+function endStateOf(state: Leader["state"]): EndState | undefined {
+  const { digest } = state;
+  return digest === undefined ? undefined : { digest, databaseBytes: databaseBytesOf(state) };
+}
+
+/** The index of the last entry in these segments, or -1 if all of them are empty. */
+function lastArchivedIndex(segments: readonly Segment[]): LogIndex {
+  return segments.findLast(({ firstIndex, lastIndex }) => lastIndex >= firstIndex)?.lastIndex ?? -1;
 }

@@ -7,28 +7,34 @@ import { Archiver } from "./archiver";
 import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
-import { Checker, checkIntervalMs } from "./checker";
-import { clockErrorMs, dueAtMs, gapProblem, hasOtherRecipients, lossOf, verificationOf } from "./health";
+import { Checker } from "./checker";
+import { dueAtMs, gapProblem, lossOf, verificationOf } from "./health";
 import { lastRecipientsIn, recipientsIn } from "./last-recipients";
 import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
-import { isOwnLeftover, withClaim, withOrigin } from "./ownership";
+import { withClaim, withOrigin } from "./ownership";
 import { Queue } from "./queue";
 import type { Progress } from "../state/backup-records";
 import { mergeAncestors } from "../state/lineage";
 import { planRestore } from "./restore-plan";
+import { backupToAdopt, completedRun, countOtherEncryption, planRemovals, type RunFacts } from "./run-rules";
 import type { Segment } from "./segment";
-import { Series, type Survey } from "./series";
+import { Series, type OwnedSeries } from "./series";
 import { uploadBackup } from "./upload";
+import {
+  chooseWork,
+  isBackupOwed,
+  needsNewBase,
+  retryDelayMs,
+  type Work,
+  type WorkFacts,
+} from "./work-rules";
 
-const retryMsMin = 1_000;
-
-const works = {
-  backup: { failure: "backup failed", retryMsMax: 5 * 60_000 },
-  archive: { failure: "log archiving failed", retryMsMax: 5 * 60_000 },
-  check: { failure: "backup destination check failed", retryMsMax: checkIntervalMs },
-} as const;
-type Work = keyof typeof works;
+const failureTexts: Readonly<Record<Work, string>> = {
+  backup: "backup failed",
+  archive: "log archiving failed",
+  check: "backup destination check failed",
+};
 
 export class Runner {
   /** Progress of the running backup; undefined when none is running. */
@@ -44,7 +50,7 @@ export class Runner {
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
-  /** Set if a check has found copied series. A recovery cannot order them until a new manifest names them. */
+  /** Set if a check has found copied series that no manifest names yet. */
   #hasCopiedSeries = false;
   /** When this leader started, or last finished a check or a backup. */
   #confirmedAtMs: number;
@@ -73,28 +79,41 @@ export class Runner {
 
   /** Starts the work that is due. Resolves when it has succeeded or failed. */
   async tick(): Promise<void> {
+    const archiveIntervalMs = parseDurationMs(this.schedule.logInterval);
+    if (archiveIntervalMs === undefined) this.archiver = undefined;
+    const chosen = chooseWork(this.#workFacts(archiveIntervalMs));
+    await Promise.allSettled(chosen.map((work) => this.#start(work)));
+  }
+
+  #workFacts(archiveIntervalMs: number | undefined): WorkFacts {
     const nowMs = this.leader.monotonicMs();
-    const isFree = (work: Work) =>
-      this.#queueOf(work).waiting === 0 && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
     const progress = this.leader.progress();
-    const intervalMs = parseDurationMs(this.schedule.logInterval);
-    if (intervalMs === undefined) this.archiver = undefined;
-    const started: Promise<unknown>[] = [];
-    const isBackupDue = progress === undefined || this.#needsBackup(progress);
-    const isCheckDue = progress?.newest !== undefined && nowMs >= this.#checkedAtMs + checkIntervalMs;
-    const mustBackUp = isBackupDue && isFree("backup");
-    // A due backup goes first, unless backups fail. They could take so long to fail that the check never gets a turn.
-    // Nor must backups that are always due keep a check from ending the alarm.
-    const isTroubled = this.#backoffs.has("backup") || progress?.checkProblem !== undefined;
-    if (isCheckDue && isFree("check") && (!isBackupDue || isTroubled || this.running !== undefined))
-      started.push(this.check(false));
-    if (mustBackUp) started.push(this.#attempt("backup", () => this.#runDue()));
-    // `tick` runs about once a second. Archive up to 500 ms early. Otherwise a tick that comes slightly too soon would
-    // delay archiving by a whole second.
-    const archivedAtMs = this.archiver?.series === progress?.series ? this.#archivedAtMs : -Infinity;
-    const isTime = intervalMs !== undefined && nowMs + 500 >= archivedAtMs + intervalMs;
-    if ((isTime || this.#mayHaveGap) && isFree("archive")) started.push(this.archive(false));
-    await Promise.allSettled(started);
+    const canStart = (work: Work): boolean =>
+      this.#queueOf(work).waiting === 0 && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
+    return {
+      nowMs,
+      canStart: { backup: canStart("backup"), archive: canStart("archive"), check: canStart("check") },
+      needsBackup: progress === undefined || this.#needsBackup(progress),
+      hasBackup: progress?.newest !== undefined,
+      isUploading: this.running !== undefined,
+      hasBackupFailed: this.#backoffs.has("backup"),
+      hasCheckFailed: progress?.checkProblem !== undefined,
+      checkedAtMs: this.#checkedAtMs,
+      archiveIntervalMs,
+      archivedAtMs: this.archiver?.series === progress?.series ? this.#archivedAtMs : -Infinity,
+      mayHaveGap: this.#mayHaveGap,
+    };
+  }
+
+  #start(work: Work): Promise<void> {
+    switch (work) {
+      case "check":
+        return this.check(false);
+      case "backup":
+        return this.#attempt("backup", () => this.#runDue());
+      case "archive":
+        return this.archive(false);
+    }
   }
 
   /** Takes a backup outside the schedule. */
@@ -105,7 +124,7 @@ export class Runner {
   /** Archives the Raft log now, if the schedule enables archiving. See {@link Archiver.archive} for `always`. */
   async archive(always: boolean): Promise<void> {
     const { leader } = this;
-    if (this.schedule.logInterval === "off" || leader.progress()?.newest === undefined) return;
+    if (this.schedule.logInterval === "off" || this.#progress.newest === undefined) return;
     await this.#attempt("archive", async () => {
       const startedAtMs = leader.monotonicMs();
       const { series } = await this.#series.confirmedProgress();
@@ -184,13 +203,13 @@ export class Runner {
   }
 
   #needsBackup(progress: Progress): boolean {
-    const { leader } = this;
-    if (this.#series.predatesReset || this.#hasCopiedSeries) return true;
-    if (hasOtherRecipients(progress, leader.recipients(), leader.recipientChanges())) return true;
-    // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
-    if (progress.newest !== undefined && progress.newest.recipientChanges === undefined) return true;
-    // A failed backup outside the schedule is repeated too. Otherwise its error would stay until the next run.
-    return (this.#due(progress) ?? lossOf(progress) ?? progress.backupProblem) !== undefined;
+    const facts = {
+      predatesReset: this.#series.predatesReset,
+      hasCopiedSeries: this.#hasCopiedSeries,
+      recipients: this.leader.recipients(),
+      recipientChanges: this.leader.recipientChanges(),
+    };
+    return needsNewBase(progress, facts) || isBackupOwed(progress, this.#due(progress));
   }
 
   async #runDue(): Promise<void> {
@@ -203,81 +222,71 @@ export class Runner {
     await this.#take(survey, this.#due(this.leader.progress()!));
   }
 
-  async #take(survey: Survey, dueMs: number | undefined): Promise<Backup> {
+  /** Stores a backup, records it, and applies the retention policy. Starts again if the series is replaced meanwhile. */
+  async #take(before: OwnedSeries, dueMs: number | undefined): Promise<Backup> {
     const { leader } = this;
-    const { series, mountPoint } = survey;
-    const inNextSeries = async () => this.#take(await this.#series.survey(), this.#due(leader.progress()!));
-    if ((await this.#series.segments(series)) === undefined) return inNextSeries();
-    await leader.rememberReplaced(recipientsIn(survey.backups));
-    // The newest snapshot can be restored without its manifest, so it stays until it is replaced.
-    const newestSnapshot = `${leader.progress()?.newest?.name}.db`;
-    const leftovers = survey.leftovers.filter(
-      (file) => file !== newestSnapshot && isOwnLeftover(file, survey.claims),
-    );
-    const remove = (files: string[]) => this.#cleanUp("incomplete backups", () => this.catalog.remove(files));
-    // So does a manifest without its snapshot, because it keeps a recovery from silently using an older backup.
-    const orphans = orphansOf(leftovers);
-    const leftoverProblem = await remove(leftovers.filter((file) => !orphans.includes(file)));
-    // The previous leader may have finished this backup but failed to record it. A restore starts from the last backup,
-    // so only that one counts, and a check that found a loss may have found it there.
-    const [last] = survey.backups;
-    const isFinished =
-      dueMs !== undefined &&
-      last?.dueAtMs === dueMs &&
-      last.takenAtMs < leader.wallMs() + clockErrorMs &&
-      leader.progress()?.lost === undefined;
-    const finished = isFinished ? last : undefined;
-    // The snapshot is taken after the confirmation, so it has every write that was acknowledged before it.
-    const completeUntilMs = leader.wallMs();
+    const { series, mountPoint } = before;
+    if ((await this.#series.segments(series)) === undefined) return this.#takeInNextSeries();
+    await leader.rememberReplaced(recipientsIn(before.backups));
+    const removals = planRemovals(before.leftovers, before.claims, this.#progress.newest?.name);
+    const leftoverProblem = await this.#removeIncomplete(removals.beforeUpload);
+
+    const run: RunFacts = { dueMs, startedAtMs: leader.wallMs(), hasLoss: this.#progress.lost !== undefined };
+    const adopted = backupToAdopt(before.backups, run);
     await leader.confirm();
-    const backup = finished ?? (await this.#upload(survey, dueMs));
-    const orphanProblem = await remove(orphans);
-    const { name, takenAtMs, revision, bytes, tookMs, recipientChanges } = backup;
-    const lost = leader.progress()?.lost?.name;
+    const backup = adopted ?? (await this.#upload(before, dueMs));
+    const orphanProblem = await this.#removeIncomplete(removals.afterUpload);
+
+    const { lost, newest: previous } = this.#progress;
     // A loss during the upload may include the log after this backup.
     if (lost !== undefined) this.#checkedAtMs = -Infinity;
-    const recipients = backup.encryption?.recipients;
-    const wasEncrypted = leader.progress()?.newest?.recipients !== undefined;
-    const after = await this.#series.survey(name);
+    const after = await this.#series.survey(backup.name);
     const segments = after.series === series ? await this.#series.segments(series) : undefined;
-    if (segments === undefined) return inNextSeries();
-    // Recorded before retention runs. Otherwise the record could name a backup that was removed.
+    if (segments === undefined) return this.#takeInNextSeries();
+    // The backup is recorded before retention runs. Otherwise the record could name a backup that was removed.
     await this.#series.update(series, {
-      newest: {
-        name,
-        takenAtMs,
-        ...(finished === undefined && { completeUntilMs: Math.min(completeUntilMs, takenAtMs) }),
-        revision,
-        bytes,
-        tookMs,
-        databaseBytes: backup.databaseBytes,
-        recipientChanges,
-        ...(recipients && { recipients }),
-      },
-      ...(dueMs !== undefined && { doneUntilMs: Math.max(dueMs, takenAtMs) }),
+      ...completedRun(backup, run, adopted !== undefined),
       mountPoint,
       oldIdentityBackups: undefined,
       lost: undefined,
       backupProblem: undefined,
       ...this.#problemWith(after, segments),
     });
-    let remaining = after.backups;
+
+    let removed: readonly string[] = [];
     const pruneProblem = await this.#cleanUp("old backups", async () => {
       // A damaged backup must not take the place of a good one.
-      const good = after.backups.filter((one) => one.name !== lost);
-      const backups = await this.catalog.prune(good, segments, this.schedule.keep);
-      remaining = remaining.filter((one) => !backups.includes(one.name));
-      if (backups.length > 0) leader.report("info", "old backups removed", { backups });
+      const good = after.backups.filter(({ name }) => name !== lost?.name);
+      removed = await this.catalog.prune(good, segments, this.schedule.keep);
+      if (removed.length > 0) leader.report("info", "old backups removed", { backups: removed });
     });
+    const retained = after.backups.filter(({ name }) => !removed.includes(name));
     const inherited = await this.#ancestorBackups().catch(() => undefined);
     await this.#series.update(series, {
       cleanupProblem: pruneProblem ?? leftoverProblem ?? orphanProblem,
-      oldIdentityBackups: inherited
-        ?.concat(remaining)
-        .filter(({ encryption }) => encryption?.recipients.some((one) => !recipients?.includes(one))).length,
-      unencryptedBackups:
-        recipients && remaining.concat(inherited ?? []).filter((one) => one.encryption === undefined).length,
+      ...countOtherEncryption(backup.encryption?.recipients, retained, inherited),
     });
+    this.#reportStored(backup, previous);
+    return backup;
+  }
+
+  async #takeInNextSeries(): Promise<Backup> {
+    return this.#take(await this.#series.survey(), this.#due(this.leader.progress()!));
+  }
+
+  /** The current record, which may change during any `await`. It is empty if the destination has none. */
+  get #progress(): Partial<Progress> {
+    return this.leader.progress() ?? {};
+  }
+
+  #removeIncomplete(files: readonly string[]): Promise<string | undefined> {
+    return this.#cleanUp("incomplete backups", () => this.catalog.remove(files));
+  }
+
+  #reportStored({ name, revision, bytes, tookMs, encryption }: Backup, previous: Progress["newest"]): void {
+    const { leader } = this;
+    const recipients = encryption?.recipients;
+    const wasEncrypted = previous?.recipients !== undefined;
     if (wasEncrypted && recipients === undefined)
       leader.report("warn", "backups are no longer encrypted: the recipients were removed", { backup: name });
     leader.count("backup", "success");
@@ -288,18 +297,17 @@ export class Runner {
       tookMs,
       verification: verificationOf(recipients),
     });
-    return backup;
   }
 
   /** Retention does not remove the backups of earlier series, so they keep needing their identities. */
   async #ancestorBackups(): Promise<Backup[]> {
-    const earlier = this.leader.progress()?.ancestors?.map(({ series }) => series) ?? [];
+    const earlier = this.#progress.ancestors?.map(({ series }) => series) ?? [];
     if (earlier.length === 0) return [];
     return (await this.catalog.contents()).backups.filter(({ series }) => earlier.includes(series));
   }
 
   /** A new backup does not end the alarm if other files still make a restore refuse. The next check examines them. */
-  #problemWith(survey: Survey, segments: readonly Segment[]): Pick<Progress, "checkProblem"> {
+  #problemWith(survey: OwnedSeries, segments: readonly Segment[]): Pick<Progress, "checkProblem"> {
     try {
       const contents = { ...survey, segments, orphans: orphansOf(survey.leftovers) };
       planRestore(this.catalog.store.destination, contents, {});
@@ -310,15 +318,15 @@ export class Runner {
     }
   }
 
-  async #upload({ series, claims }: Survey, dueMs: number | undefined): Promise<Backup> {
+  async #upload({ series, claims }: OwnedSeries, dueMs: number | undefined): Promise<Backup> {
     const { leader } = this;
     const progress: ReportProgress = (done, total) => void (this.running = { done, total });
     progress(0, 0);
     try {
-      const earlier = [...(leader.progress()?.ancestors ?? []), ...(await this.#series.copiedSeries())];
+      const earlier = [...(this.#progress.ancestors ?? []), ...(await this.#series.copiedSeries())];
       const ancestors = await withEnds(mergeAncestors(earlier), this.catalog);
       this.#hasCopiedSeries = false;
-      if (leader.progress()?.newest === undefined) {
+      if (this.#progress.newest === undefined) {
         const found = lastRecipientsIn(await this.#ancestorBackups(), ancestors);
         const restored = leader.state.lineage?.lastRecipients;
         if (restored) await leader.inheritRecipients(restored, true);
@@ -328,9 +336,9 @@ export class Runner {
       const lineage = ancestors.length > 0 && { ancestors };
       const run = { series, ...lineage, ...(dueMs !== undefined && { dueAtMs: dueMs }) };
       return await uploadBackup(leader, this.catalog.store, run, progress, async (claim) => {
-        const directories = withOrigin(leader.progress()?.directories, leader.origin);
+        const directories = withOrigin(this.#progress.directories, leader.origin);
         await this.#series.update(series, { claims: withClaim(claims, claim), directories, ...lineage });
-        if (leader.progress()?.series !== series || this.#series.predatesReset) throw refuse("recordChanged");
+        if (this.#progress.series !== series || this.#series.predatesReset) throw refuse("recordChanged");
       });
     } finally {
       this.running = undefined;
@@ -368,22 +376,27 @@ export class Runner {
         return result;
       } catch (error) {
         if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;
-        const failures = this.#backoffs.get(work)?.failures ?? 0;
-        const retryInMs = Math.min(works[work].retryMsMax, retryMsMin * 2 ** failures);
-        this.#backoffs.set(work, { failures: failures + 1, notBeforeMs: leader.monotonicMs() + retryInMs });
-        // What has made this fail may also prevent a restore.
-        if (failures === 0 || work === "check") this.#checkedAtMs = -Infinity;
-        if (work !== "check") leader.count(work, "failure");
         const problem = messageOf(error);
-        leader.report("warn", works[work].failure, { error: problem, retryInMs });
+        this.#noteFailure(work, problem);
         // An error of the cluster, such as a slow quorum, says nothing about the destination's files.
         if (work === "check" && error instanceof StoreError) throw error;
         // If the record cannot be saved, the next attempt saves it.
         await Promise.allSettled([
-          this.#series.update(leader.progress()?.series, { [`${work}Problem`]: problem }),
+          this.#series.update(this.#progress.series, { [`${work}Problem`]: problem }),
         ]);
         throw error;
       }
     });
+  }
+
+  #noteFailure(work: Work, problem: string): void {
+    const { leader } = this;
+    const failures = this.#backoffs.get(work)?.failures ?? 0;
+    const retryInMs = retryDelayMs(work, failures);
+    this.#backoffs.set(work, { failures: failures + 1, notBeforeMs: leader.monotonicMs() + retryInMs });
+    // What has made this fail may also prevent a restore.
+    if (failures === 0 || work === "check") this.#checkedAtMs = -Infinity;
+    if (work !== "check") leader.count(work, "failure");
+    leader.report("warn", failureTexts[work], { error: problem, retryInMs });
   }
 }

@@ -11,7 +11,7 @@ import { type Ancestor, ancestorsMax, mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
 
 /** The files of the current series. All its backups were written by this cluster. */
-export interface Survey extends SeriesFiles {
+export interface OwnedSeries extends SeriesFiles {
   readonly series: string;
   readonly claims: Claims;
   readonly mountPoint: string | undefined;
@@ -30,7 +30,7 @@ export class Series {
    * Lists the backups of the current series. Starts a new series first if there is none, or if it is not ours alone.
    * `written` names a backup that is not recorded yet.
    */
-  async survey(written?: string): Promise<Survey> {
+  async survey(written?: string): Promise<OwnedSeries> {
     const { leader, catalog } = this;
     for (;;) {
       const { series, newest } = await this.confirmedProgress();

@@ -1,0 +1,103 @@
+/**
+ * Decides which work the leader starts for a destination: a backup, an upload of the Raft log to the archive, or a check
+ * that the stored files can still be restored. `runner.ts` asks about once a second.
+ */
+import type { Progress } from "../state/backup-records";
+import { checkIntervalMs } from "./checker";
+import { hasOtherRecipients, lossOf } from "./health";
+
+export type Work = "backup" | "archive" | "check";
+
+/** The log is archived up to this much early. Otherwise a tick that comes slightly too soon would delay it by a second. */
+const archiveEarlyMs = 500;
+const retryMsMin = 1_000;
+const retryMsMax: Readonly<Record<Work, number>> = {
+  backup: 5 * 60_000,
+  archive: 5 * 60_000,
+  check: checkIntervalMs,
+};
+
+/** What may have changed since the newest backup. A series is the backups and the log of one history of a cluster. */
+export interface BaseFacts {
+  /** The store was reset for a migration after the series began. */
+  readonly predatesReset: boolean;
+  /** A check has found series that were copied here from the cluster's other destinations. */
+  readonly hasCopiedSeries: boolean;
+  /** The public keys to which new files are encrypted, and how often they have changed. */
+  readonly recipients: readonly string[];
+  readonly recipientChanges: number;
+}
+
+/** Whether a backup is needed regardless of the schedule, because the newest one is not a suitable base for a restore. */
+export function needsNewBase(progress: Progress, facts: BaseFacts): boolean {
+  // Revisions are used again after a reset, so a new series must start.
+  if (facts.predatesReset) return true;
+  // A recovery cannot order copied series until a new manifest names them.
+  if (facts.hasCopiedSeries) return true;
+  // The current identities (private keys) must be enough to restore the latest state.
+  if (hasOtherRecipients(progress, facts.recipients, facts.recipientChanges)) return true;
+  // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
+  return progress.newest !== undefined && progress.newest.recipientChanges === undefined;
+}
+
+/** Whether a backup is needed because one is due, was lost or has failed. `dueMs` is set if a scheduled run is due. */
+export function isBackupOwed(progress: Progress, dueMs: number | undefined): boolean {
+  if (dueMs !== undefined || lossOf(progress) !== undefined) return true;
+  // A failed backup outside the schedule is repeated too. Otherwise its error would stay until the next run.
+  return progress.backupProblem !== undefined;
+}
+
+/** All times are on the monotonic clock, and are `-Infinity` for work that this leader must regard as never done. */
+export interface WorkFacts {
+  readonly nowMs: number;
+  /** Whether the queue of each kind of work is empty, and any delay after a failure has passed. */
+  readonly canStart: Readonly<Record<Work, boolean>>;
+  /** The destination has no series yet, or {@link needsNewBase} or {@link isBackupOwed} holds. */
+  readonly needsBackup: boolean;
+  readonly hasBackup: boolean;
+  readonly isUploading: boolean;
+  readonly hasBackupFailed: boolean;
+  readonly hasCheckFailed: boolean;
+  readonly checkedAtMs: number;
+  /** Undefined if the schedule does not archive the log. */
+  readonly archiveIntervalMs: number | undefined;
+  readonly archivedAtMs: number;
+  /** This leader has not found the end of the archive yet, or has not archived past the last restore of the store. */
+  readonly mayHaveGap: boolean;
+}
+
+/** Returns the work to start, in order. Checks and backups share a queue, except during an upload. */
+export function chooseWork(facts: WorkFacts): Work[] {
+  const wanted: Work[] = [];
+  if (isCheckDue(facts) && !mustCheckYield(facts)) wanted.push("check");
+  if (facts.needsBackup) wanted.push("backup");
+  if (isArchiveDue(facts)) wanted.push("archive");
+  return wanted.filter((work) => facts.canStart[work]);
+}
+
+function isCheckDue({ hasBackup, nowMs, checkedAtMs }: WorkFacts): boolean {
+  return hasBackup && nowMs >= checkedAtMs + checkIntervalMs;
+}
+
+/** A backup that is needed takes precedence over a check, with three exceptions. */
+function mustCheckYield(facts: WorkFacts): boolean {
+  // Backups could take so long to fail that the check never gets a turn.
+  if (facts.hasBackupFailed) return false;
+  // Backups that are always due must not keep a check from ending the alarm.
+  if (facts.hasCheckFailed) return false;
+  // An upload may take hours, and the check can run beside it.
+  if (facts.isUploading) return false;
+  return facts.needsBackup;
+}
+
+/** The runner ignores this work while archiving is off, and before the first backup. */
+function isArchiveDue({ mayHaveGap, archiveIntervalMs, archivedAtMs, nowMs }: WorkFacts): boolean {
+  // No write after a gap can be restored until there is a new backup, so a gap must be found at once.
+  if (mayHaveGap) return true;
+  return archiveIntervalMs !== undefined && nowMs + archiveEarlyMs >= archivedAtMs + archiveIntervalMs;
+}
+
+/** The delay before failed work is repeated. It doubles with each consecutive failure. */
+export function retryDelayMs(work: Work, earlierFailures: number): number {
+  return Math.min(retryMsMax[work], retryMsMin * 2 ** earlierFailures);
+}
