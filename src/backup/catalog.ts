@@ -1,8 +1,8 @@
 /** Lists the backups at a destination, and removes those past their retention. Works without a running cluster. */
 import { setImmediate as yieldTurn } from "node:timers/promises";
 import { askAgain } from "../destination/ask-again";
-import { isDamage } from "../destination/backup-error";
-import { type Backup, decodeManifest, NewerFormat } from "./manifest";
+import { type BackupError, isDamage } from "../destination/backup-error";
+import { type Backup, decodeManifest, NewerFormat, UnreadableFile } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { parseRetention, retained } from "../config/backups/retention";
 import { folderOf, parseSegmentName, pathOf, type Segment } from "./segment";
@@ -17,6 +17,8 @@ const sliceNames = 2_000;
 export interface ManifestProblem {
   readonly file: string;
   readonly message: string;
+  /** Set if `message` ends with advice. This is the part that says what is wrong. */
+  readonly withoutAdvice?: string;
   readonly isNewerFormat?: boolean;
 }
 
@@ -150,8 +152,7 @@ export class Catalog {
       } catch (error) {
         // A missing manifest is not an error: retention removed it after the files were listed.
         if (!isDamage(error)) throw error;
-        if (error.kind === "damaged")
-          problems.push({ file, message: error.message, isNewerFormat: error instanceof NewerFormat });
+        if (error.kind === "damaged") problems.push(manifestProblemOf(file, error));
       }
     });
     // Sorted by log index first, because a leader's clock may have been wrong.
@@ -163,6 +164,15 @@ export class Catalog {
 /** The manifests whose snapshot is missing. */
 export function orphansOf(leftovers: readonly string[]): string[] {
   return leftovers.filter((file) => file.endsWith(".json"));
+}
+
+function manifestProblemOf(file: string, error: BackupError): ManifestProblem {
+  return {
+    file,
+    message: error.message,
+    ...(error instanceof UnreadableFile && { withoutAdvice: error.problem }),
+    isNewerFormat: error instanceof NewerFormat,
+  };
 }
 
 async function inParallel(files: readonly string[], work: (file: string) => Promise<void>): Promise<void> {

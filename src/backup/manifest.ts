@@ -106,19 +106,26 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   ) {
     return backup;
   }
-  throw new BackupError(
-    "damaged",
-    `${file} is truncated or corrupt; the matching .db file can still be restored as a snapshot`,
+  throw new UnreadableFile(
+    `${file} is truncated or corrupt`,
+    "the matching .db file can still be restored as a snapshot",
   );
 }
 
+/** A file cannot be decoded. `problem` is the message without the advice, which is of no use if the file is bypassed. */
+export class UnreadableFile extends BackupError {
+  constructor(
+    readonly problem: string,
+    advice: string,
+  ) {
+    super("damaged", `${problem}; ${advice}`);
+  }
+}
+
 /** A newer release wrote the manifest. A restore may skip a corrupt manifest, but must fail on this one. */
-export class NewerFormat extends BackupError {}
+export class NewerFormat extends UnreadableFile {}
 
 export function refuseNewerFormat(file: string, format: number, newest = backupFormat): void {
   if (format > newest)
-    throw new NewerFormat(
-      "damaged",
-      `${file} has format ${format}, written by a newer Keelson; use that version`,
-    );
+    throw new NewerFormat(`${file} has format ${format}, written by a newer Keelson`, "use that version");
 }

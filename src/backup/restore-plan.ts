@@ -168,10 +168,11 @@ function withoutUnusable(
 ): RestorePlan {
   const { revision, time } = endOf(plan);
   const skipped: string[] = [];
-  for (const { file, message, isNewerFormat } of problems) {
+  for (const { file, message, withoutAdvice = message, isNewerFormat } of problems) {
     const { name = "", series } = parseFileName(file) ?? {};
     const takenAtMs = Date.parse(name.replace(/^(....)(..)(..T..)(..)(..Z).*/, "$1-$2-$3:$4:$5")) + 1_000;
-    if (series !== plan.backup.series || isNewerFormat || takenAtMs > Date.parse(time)) {
+    const mayHaveLaterWrites = series !== plan.backup.series || takenAtMs > Date.parse(time);
+    if (mayHaveLaterWrites || isNewerFormat) {
       const flag =
         revision === plan.backup.revision ? `--backup ${plan.backup.name}` : `--to-revision ${revision}`;
       throw new BackupError(
@@ -179,7 +180,7 @@ function withoutUnusable(
         `${destination}: ${message}. The latest point that can still be restored is at ${formatPreciseTime(Date.parse(time))}: use ${flag}`,
       );
     }
-    if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${message.split(";")[0]}`);
+    if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${withoutAdvice}`);
   }
   return skipped.length === 0 ? plan : { ...plan, skipped };
 }
