@@ -108,8 +108,8 @@ export async function bindServerPorts(
   const startFiles = [
     allFiles,
     // Each secret has its own Worker, so that another file that hangs cannot keep a leaked secret valid.
-    new StartFiles(options, "admin token file", (found) => found.isTemporary || useToken(found)),
-    new StartFiles(options, "token signing key", (found) => {
+    new StartFiles(options, "adminToken", (found) => found.isTemporary || useToken(found)),
+    new StartFiles(options, "signingKey", (found) => {
       if (jwt?.replace(found.jwt)) log.info("reloaded the token signing key");
     }),
   ] as const;

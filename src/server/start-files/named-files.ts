@@ -14,21 +14,38 @@ const keyFile = (source: MasterKeySource | undefined) => (source?.kind === "file
 const tlsFiles = (tls: TlsSettings | undefined) =>
   tls === undefined || tls.selfSigned ? [] : tlsPathsOf(tls);
 
-export function filesOf(options: ServerOptions) {
+/**
+ * `label` names the files in messages. `warnsIfStale` is set for the credentials that a running member reloads. A bind
+ * mount of such a file hides its replacement on the host, so the old credential would silently stay in use.
+ */
+export const fileKinds = {
+  config: { label: "configuration file", warnsIfStale: false },
+  masterKey: { label: "master key file", warnsIfStale: false },
+  oldMasterKey: { label: "old master key file", warnsIfStale: false },
+  clusterSecret: { label: "cluster secret file", warnsIfStale: false },
+  clientTls: { label: "client TLS files", warnsIfStale: true },
+  peerTls: { label: "peer TLS files", warnsIfStale: true },
+  adminToken: { label: "admin token file", warnsIfStale: true },
+  signingKey: { label: "token signing key", warnsIfStale: true },
+  backupRecipients: { label: "backup recipients file", warnsIfStale: false },
+  setup: { label: "setup file", warnsIfStale: false },
+} as const;
+export type FileKind = keyof typeof fileKinds;
+
+export function filesOf(options: ServerOptions): Record<FileKind, string[]> {
   return {
-    "configuration file": given(options.configFile?.path),
-    "master key file": keyFile(options.encryption.key),
-    "old master key file": keyFile(options.encryption.oldKey),
-    "cluster secret file": given(options.managed?.secretFile),
-    "client TLS files": tlsFiles(options.clientTls),
-    "peer TLS files": tlsFiles(options.peerTls),
-    "admin token file": given(options.adminTokenFile),
-    "token signing key": given(options.jwt?.publicKeyFile, options.jwt?.privateKeyFile),
-    "backup recipients file": given(options.effectiveFlags["backup-recipients-file"]),
-    "setup file": given(options.applyFile),
+    config: given(options.configFile?.path),
+    masterKey: keyFile(options.encryption.key),
+    oldMasterKey: keyFile(options.encryption.oldKey),
+    clusterSecret: given(options.managed?.secretFile),
+    clientTls: tlsFiles(options.clientTls),
+    peerTls: tlsFiles(options.peerTls),
+    adminToken: given(options.adminTokenFile),
+    signingKey: given(options.jwt?.publicKeyFile, options.jwt?.privateKeyFile),
+    backupRecipients: given(options.effectiveFlags["backup-recipients-file"]),
+    setup: given(options.applyFile),
   };
 }
-export type FileKind = keyof ReturnType<typeof filesOf>;
 
 /** Whether a path can be read only once. Whatever starts the member provides it again. */
 export function isPipe(path: string): boolean {

@@ -16,7 +16,7 @@ import { readMasterKeyFile } from "../../storage/encryption/master-key";
 import { tokenOf } from "../../transport/http/access/admin-access";
 import { readSecretFile } from "../../transport/peer/cluster-secret";
 import { TlsFiles } from "../../transport/tls/tls-files";
-import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
+import { type FileKind, fileKinds, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
 
 /** Files that belong together, such as a certificate and its key, are not replaced at the same instant. */
 const settleMs = 300;
@@ -42,13 +42,13 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
     try {
       paths.forEach(note);
       if (paths.length > 0) use(paths[0]!);
-      if (/token|TLS/.test(kind) && paths.some(isStale)) found.deleted = kind;
+      if (fileKinds[kind].warnsIfStale && paths.some(isStale)) found.deleted = kind;
     } catch (error) {
       found.isTemporary = temporaryErrors.has((error as NodeJS.ErrnoException).code);
       if (!(error instanceof PipeError)) found.problems.set(kind, messageOf(error));
     }
   };
-  read("configuration file", (path) => {
+  read("config", (path) => {
     // Parsing reads some of the other files.
     if (pipes.length > 0) return void readFileSync(path);
     const parsed = parseCommandLine(running.configFile!.argv, environment);
@@ -59,33 +59,33 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
   });
   const { key, oldKey } = (found.keySources = options.encryption);
   for (const [kind, source] of [
-    ["master key file", key],
-    ["old master key file", oldKey],
+    ["masterKey", key],
+    ["oldMasterKey", oldKey],
   ] as const) {
     read(kind, (path) => found.masterKeyIds.set(kind, readMasterKeyFile(path, source!.flag).id));
     if (source !== undefined && !found.masterKeyIds.has(kind) && !found.problems.has(kind))
       found.hasUnreadKey = true;
   }
-  read("cluster secret file", (path) => {
+  read("clusterSecret", (path) => {
     const { proofs } = readSecretFile(path, options.managed!.isSecure);
     found.secretIds = proofs.map((secret) => secret.prove("dialer", new Uint8Array(0)).toHex());
   });
-  read("client TLS files", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
-  read("peer TLS files", () => {
+  read("clientTls", () => new TlsFiles(options.clientTls!, silentLogger, "client"));
+  read("peerTls", () => {
     const { expiries, isTrustSuspect } = new TlsFiles(options.peerTls!, silentLogger, "peer").current();
     found.peerCertificate = { expiries, isTrusted: !isTrustSuspect };
   });
-  read("admin token file", (path) => {
+  read("adminToken", (path) => {
     found.adminToken = tokenOf(readSmallFile(path));
     found.tokenMount = mountSourceOf(path);
   });
-  read("token signing key", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
-  read("backup recipients file", readRecipientsFile);
+  read("signingKey", () => (found.jwt = new Jwt(readJwtOptions(options.jwt!)).options));
+  read("backupRecipients", readRecipientsFile);
   const variables = new Proxy(environment, {
     get: (target, name: string) => target[name] ?? unknownPassword,
     getOwnPropertyDescriptor: () => ({ configurable: true }),
   });
-  read("setup file", () => (found.setup = openApplyFile(options, variables, { beforeRead: note })));
+  read("setup", () => (found.setup = openApplyFile(options, variables, { beforeRead: note })));
   return found;
 }
 

@@ -1,6 +1,6 @@
 /** Follows the files that the settings name, and judges whether the next start could use them. */
 import { readFile, stat } from "node:fs/promises";
-import { type Condition, failed, warning } from "../../base/domain/condition";
+import { type Condition, warning } from "../../base/domain/condition";
 import { mountSourceOf } from "../../base/files/file-mount";
 import { areUnchanged } from "../../base/files/outside-files";
 import { systemClock } from "../../base/system";
@@ -12,13 +12,13 @@ import type { FileOnDisk } from "../../service/setup/startup";
 import { masterKeyMethod } from "../../service/status/stop-check";
 import { MasterKeyProbe, requireMasterKey } from "./master-key-probe";
 import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
+import { judgeRestart, restartFailure } from "./restart-rules";
 
 /** Longer than the time between two checks, so that a lasting problem does not start a Worker for each. */
 const workerIdleMs = 3_000;
 const evidenceMsMax = 30_000;
 /** The copies are compared with their originals once a minute. */
 const copiesReportMsMax = 300_000;
-const fix = "Restore or correct the file before you restart this member.";
 const disabledToken = warning(
   restartFilesName,
   "The admin token is disabled, because its file is commented out, moved or unusable.",
@@ -37,7 +37,6 @@ export class StartFiles {
   #found: Findings | undefined;
   #checkedAtMs = -Infinity;
   #runningSecretIds: readonly string[] | undefined;
-  /** Whether the peer CA file verified this member's certificate at startup. If not, the members may use separate CAs. */
   #wasPeerCertificateTrusted: boolean | undefined;
   #probe: MasterKeyProbe | undefined;
   /** Replaced only when the configuration file names other sources. */
@@ -57,7 +56,7 @@ export class StartFiles {
   /** Undefined if the file has not been read recently. */
   get setupFile(): FileOnDisk | undefined {
     if (performance.now() > this.#checkedAtMs + evidenceMsMax) return undefined;
-    return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup file") };
+    return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup") };
   }
 
   /** Adds the files and the master key to the member's restart check. With `only`, just reloads that file. */
@@ -90,7 +89,7 @@ export class StartFiles {
     const masterKeyProblem = member.storage.encryption.masterKeyProblem ?? this.#probe?.problem;
     if (masterKeyProblem === undefined) return this.#found && this.#judge(this.#found, member);
     const remedy = "Do not restart this member until the master key is available again.";
-    return failure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);
+    return restartFailure("The master key that a restart requires is unavailable", masterKeyProblem, remedy);
   }
 
   async #requireMasterKey(member: Member): Promise<void> {
@@ -123,65 +122,23 @@ export class StartFiles {
     this.#probe?.forgetSuccess();
   }
 
-  #judge(
-    { problems, masterKeyIds, hasUnreadKey, secretIds, peerCertificate, deleted }: Findings,
-    member: Member,
-  ): Condition | undefined {
-    for (const [kind, problem] of problems)
-      if (kind !== "old master key file") return failure(`A restart could not use the ${kind}`, problem, fix);
-    const { masterKeyId } = member.storage.encryption.status();
-    if (masterKeyId !== undefined && !hasUnreadKey && ![...masterKeyIds.values()].includes(masterKeyId)) {
-      const text = "No master key file contains the key that a restart requires";
-      return failure(
-        text,
-        `key ${masterKeyId}`,
-        "Restore the key, or pass it with --encryption-old-key-file at the next start.",
-      );
-    }
-    const hasPeers = member.state.cluster.members().length > 1;
-    const running = this.#runningSecretIds!;
-    // Members dial each other with their first secret, so each side must accept that of the other.
-    if (hasPeers && secretIds && !(running.includes(secretIds[0]!) && secretIds.includes(running[0]!))) {
-      const text =
-        "The cluster secret file lacks the secret in use or starts with a new one, so this member may not rejoin after a restart.";
-      return failed(
-        restartFilesName,
-        text,
-        "Restore the secret. To rotate it, first add the new one as a second line, and restart all members after each step.",
-      );
-    }
-    if (deleted !== undefined) {
-      const text = `The host has deleted or replaced the ${deleted}, but this member sees the old version.`;
-      return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
-    }
-    // Checked after `deleted`: a stale bind mount may show an expired certificate that a restart would replace.
-    const rejection = this.#peerRejection(peerCertificate, member);
-    if (rejection !== undefined)
-      return failure("The other members would reject the peer certificate after a restart", rejection, fix);
-    const problem = problems.get("old master key file");
-    if (problem === undefined) return undefined;
-    // A rotation ends with removing the flag and the file, and a running member can see only the latter.
-    const remedy = "Remove --encryption-old-key-file before you restart this member.";
-    return {
-      ...failure("The old master key file is unusable, but no longer required", problem, remedy),
-      advisory: true,
-    };
+  #judge(found: Findings, member: Member): Condition | undefined {
+    return judgeRestart(found, {
+      masterKeyId: member.storage.encryption.status().masterKeyId,
+      hasPeers: member.state.cluster.members().length > 1,
+      secretIds: this.#runningSecretIds ?? [],
+      usesPeerCertificate: found.peerCertificate !== undefined && hasTlsConnection(member),
+      wasPeerCertificateTrusted: this.#wasPeerCertificateTrusted === true,
+      nowMs: systemClock.wallMs(),
+    });
   }
+}
 
-  /** Open connections outlive a certificate, so its member seems healthy until it restarts. */
-  #peerRejection(certificate: Findings["peerCertificate"], member: Member): string | undefined {
-    if (certificate === undefined) return undefined;
-    // A member without such connections has nothing to lose, and a restart with other flags may be its remedy.
-    const hasTlsConnection = member.state.cluster
-      .members()
-      .filter(({ ID }) => ID !== member.id && member.newestLevelOf(ID) !== undefined)
-      .some(({ peerURLs }) => peerURLs.some((url) => url.startsWith("https:")));
-    if (!hasTlsConnection) return undefined;
-    const expired = certificate.expiries.find(({ atMs }) => atMs < systemClock.wallMs());
-    if (expired !== undefined) return `${expired.file} has expired`;
-    const hasLostTrust = this.#wasPeerCertificateTrusted === true && !certificate.isTrusted;
-    return hasLostTrust ? "the file of --peer-trusted-ca-file lacks its CA, or is truncated" : undefined;
-  }
+function hasTlsConnection(member: Member): boolean {
+  return member.state.cluster
+    .members()
+    .filter(({ ID }) => ID !== member.id && member.newestLevelOf(ID) !== undefined)
+    .some(({ peerURLs }) => peerURLs.some((url) => url.startsWith("https:")));
 }
 
 /** The service cannot read the originals of its copies, so `command/init/service/refresh-copies.ts` reports on them. */
@@ -195,10 +152,8 @@ async function checkCopies(report: string): Promise<Condition | undefined> {
     );
   if (!outdated) return undefined;
   const remedy = "Run `sudo keelson init systemd --install` on that machine.";
-  return { ...failure("The service uses an outdated copy of a file", outdated, remedy), advisory: true };
-}
-
-/** Only root sees the cause, because it may quote a file. */
-function failure(text: string, cause: string, remedy: string): Condition {
-  return { ...failed(restartFilesName, `${text}.`, remedy), forRoot: { text: `${text}: ${cause}.`, remedy } };
+  return {
+    ...restartFailure("The service uses an outdated copy of a file", outdated, remedy),
+    advisory: true,
+  };
 }
