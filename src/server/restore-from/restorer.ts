@@ -20,16 +20,13 @@ import type { KeyRing } from "../../storage/encryption/key-ring";
 import { choiceCodec } from "./choice";
 import { runRecoveryJob } from "./recovery-thread";
 import type { RecoveryTask } from "./recovery-worker";
+import { mayResume, retryDelayMs } from "./retry-rules";
 
 const progressIntervalMs = 2_000;
-const stuckMs = 10 * 60_000;
 const grownArchive =
   "the destination has received newer writes since the restore began, which are not restored; the source cluster may still be running";
-const retryMs = 5_000;
 const unencryptedDirectory =
   "the backup is encrypted, but the data directory is not; to encrypt it, set --encryption-key-file";
-/** Downloads cost money, so a failed one is repeated ever less often. */
-const backoffMsMax = 5 * 60_000;
 
 interface RestorerOptions extends Omit<MemberPlaces, "dataKeys"> {
   readonly keyRing?: KeyRing | undefined;
@@ -99,13 +96,12 @@ export class Restorer implements RestoreHook {
     return choiceCodec.encode({ point, ancestors, restored, lastRecipients });
   }
 
-  /**
-   * A source that is still running extends the plan all the time, and starting over for that would never end. But a
-   * download that has long been stuck must not restore a state from long ago.
-   */
   #mayContinue({ plan }: Recovery): boolean {
-    const isRecent = this.parts.clock.monotonicMs() < this.#advancedAtMs + stuckMs;
-    return this.#isPaused && isRecent && this.#begun?.plan.backup.name === plan.backup.name;
+    return mayResume({
+      isPaused: this.#isPaused,
+      isSameBackup: this.#begun?.plan.backup.name === plan.backup.name,
+      idleMs: this.parts.clock.monotonicMs() - this.#advancedAtMs,
+    });
   }
 
   async build(text: string, founding: Founding, progress: RestoreProgress): Promise<void> {
@@ -176,6 +172,7 @@ export class Restorer implements RestoreHook {
     let reportAtMs = clock.monotonicMs() + progressIntervalMs;
     if (failure === undefined) report(0);
     let hasDownloaded = false;
+    let isPaused = false;
     this.#isPaused = false;
     const running = runRecoveryJob<Result>(job, (done, total) => {
       hasDownloaded = true;
@@ -187,13 +184,12 @@ export class Restorer implements RestoreHook {
     });
     try {
       const outcome = await running;
-      // A paused job downloads nothing twice.
-      this.#isPaused = "failure" in outcome && outcome.isPaused;
-      if (this.#isPaused) hasDownloaded = false;
+      isPaused = "failure" in outcome && outcome.isPaused;
+      this.#isPaused = isPaused;
       if ("result" in outcome) return outcome.result;
       return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure.message));
     } catch (error) {
-      const delayMs = hasDownloaded ? Math.min(backoffMsMax, 2 * (failure?.delayMs ?? 0) || retryMs) : 0;
+      const delayMs = retryDelayMs({ hasDownloaded, isPaused, previousDelayMs: failure?.delayMs ?? 0 });
       this.#failure = { task, error, delayMs, untilMs: clock.monotonicMs() + delayMs };
       throw error;
     }

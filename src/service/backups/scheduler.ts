@@ -11,6 +11,7 @@ import { hasMissed, inheriting } from "../../backup/last-recipients";
 import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
 import {
   backupProgressKind,
+  type BackupSchedule,
   backupScheduleKind,
   type Checksums,
   replacedOf,
@@ -84,9 +85,7 @@ export class Scheduler {
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
       const usable = schedule?.to.filter((to) => this.parts.suspensionOf?.(to) === undefined) ?? [];
-      for (const [destination, { leader }] of this.#runners) {
-        if (!leader.isCurrent() || !usable.includes(destination)) this.#runners.delete(destination);
-      }
+      this.#dropObsoleteRunners(usable);
       this.points.note(this.activity());
       const health = this.points.health(member.state.namedRecords);
       if (schedule === undefined) return;
@@ -96,19 +95,29 @@ export class Scheduler {
       // Not left to the leader, which may run release 0.5.0. After a failure, the next tick tries again.
       if (restored) this.#inheritRecipients(restored, true).catch(() => {});
       if (!member.view.isLeader) return;
-      for (const destination of usable) {
-        const runner =
-          this.#runners.get(destination) ??
-          new Runner(this.#leaderFor(destination), this.destinations.catalog(destination), schedule);
-        this.#runners.set(destination, runner);
-        runner.follow(schedule);
-        runner.tick().catch(failed);
-      }
+      for (const destination of usable) this.#runnerFor(destination, schedule).tick().catch(failed);
       this.#reportAlarms(health);
       if (usable.length === schedule.to.length) this.#checkFormer(schedule.to);
     } catch (error) {
       failed(error);
     }
+  }
+
+  /** A runner is valid for one term, and only while this member may use its destination. */
+  #dropObsoleteRunners(usable: readonly string[]): void {
+    for (const [destination, { leader }] of this.#runners) {
+      if (!leader.isCurrent() || !usable.includes(destination)) this.#runners.delete(destination);
+    }
+  }
+
+  /** Returns the runner of a destination, which is created if necessary, and follows `schedule` from here on. */
+  #runnerFor(destination: string, schedule: BackupSchedule): Runner {
+    const runner =
+      this.#runners.get(destination) ??
+      new Runner(this.#leaderFor(destination), this.destinations.catalog(destination), schedule);
+    this.#runners.set(destination, runner);
+    runner.follow(schedule);
+    return runner;
   }
 
   /** The backup and archive progress at each destination. Empty unless this member is the leader. */

@@ -24,7 +24,8 @@ import { json, peerMethod } from "../../member/requests/peer-method";
 import { type Obstacle, ObstacleShape, storedProgress, storedSchedule } from "../../state/backup-records";
 import { RecoverySpace } from "./recovery-space";
 import type { SchedulerParts } from "./scheduler";
-import { problemLengthMax, Verifier } from "./verifier";
+import { chooseObstacle, noIdentity, problemLengthMax } from "./verification-rules";
+import { Verifier } from "./verifier";
 
 const tickMs = 2_000;
 const startTimeoutMs = 60_000;
@@ -39,17 +40,6 @@ export const trialRestoreMethod = peerMethod(
 
 export type TrialParts = Pick<SchedulerParts, "member" | "clock" | "log"> & {
   readonly member: MemberWith<"conditions">;
-};
-
-const noIdentity: Obstacle = {
-  reason: "backups are encrypted, and no member has their identity in --restore-identity-file",
-  isConfigured: true,
-};
-
-/** Unlike `noIdentity`, this lets the trial become overdue. */
-const unknownIdentity: Obstacle = {
-  reason: "backups are encrypted, and a member that may have their identity has not responded",
-  isConfigured: false,
 };
 
 export class TrialRestores {
@@ -135,10 +125,7 @@ export class TrialRestores {
       if (answer.obstacle === undefined) return undefined;
       obstacles.push(answer.obstacle);
     }
-    // Prefer the reason from a member that has the identity, because it is more specific.
-    const best = obstacles.findLast(({ reason }) => reason !== noIdentity.reason) ?? obstacles[0];
-    if (best === undefined) return { reason: "no member has responded", isConfigured: false };
-    return best.reason === noIdentity.reason && obstacles.length <= others.length ? unknownIdentity : best;
+    return chooseObstacle(obstacles, others.length + 1);
   }
 
   async #accept(destination: string): Promise<Obstacle | undefined> {

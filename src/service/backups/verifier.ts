@@ -25,10 +25,9 @@ import {
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { previewFolderOf } from "../restore/previews";
+import { afterVerification, type VerificationFacts } from "./verification-rules";
 
 const retryMs = 500;
-/** Error messages are truncated to this length, because all destinations share one record of limited size. */
-export const problemLengthMax = 1_000;
 
 interface Order {
   readonly destination: string;
@@ -71,20 +70,13 @@ export class Verifier {
     }
     if (own?.newest === undefined || own.series !== series) return result;
     if (!result.sound && plan !== undefined) await this.#requireRetained(destination, plan);
-    const isRestore = plan !== undefined && (identities.length > 0 || !hasEncryptedFiles(plan));
-    const atMs = Math.floor(member.logTimeMs());
-    const recorded = this.record(destination, ({ failure }) => {
-      const needsRestore = isRestore || failure?.needsRestore === true;
-      if (!result.sound)
-        return {
-          triedAtMs: atMs,
-          failure: { atMs, needsRestore, problem: result.problem!.slice(0, problemLengthMax) },
-        };
-      // Another verification may have failed on newer files meanwhile.
-      if (failure !== undefined && failure.atMs !== knownFailure?.atMs) return {};
-      if (isRestore) return { passedAtMs: atMs, failure: undefined, obstacle: undefined };
-      return needsRestore ? {} : { failure: undefined };
-    });
+    const facts: VerificationFacts = {
+      result,
+      isRestore: plan !== undefined && (identities.length > 0 || !hasEncryptedFiles(plan)),
+      atMs: Math.floor(member.logTimeMs()),
+      knownFailure,
+    };
+    const recorded = this.record(destination, (before) => afterVerification(before, facts));
     // Backups must be verifiable without a quorum too.
     await Promise.race([recorded, member.pause(member.requestTimeoutMs)]);
     return result;

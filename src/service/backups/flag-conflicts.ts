@@ -1,0 +1,93 @@
+/** Decides whether the flags of one member contradict the replicated backup schedule. */
+import { type Condition, failed, warning } from "../../base/domain/condition";
+import type { ServerOptions } from "../../config/server-options";
+import {
+  type BackupSchedule,
+  type Records,
+  storedProgress,
+  storedSchedule,
+} from "../../state/backup-records";
+import { objectionText } from "./flag-rules";
+
+export type Flags = Partial<
+  Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
+>;
+
+/** The voters that keep each flag of this member from being stored. */
+export type Objectors = Readonly<Record<"schedule" | "recipients", readonly string[]>>;
+
+const name = "backup-flags";
+const setIt = "Set the flag to a scheduled destination, or remove it.";
+
+/** Returns the first conflict that applies, or undefined if there is none. */
+export function judgeFlags(records: Records, flags: Flags, objectors: Objectors): Condition | undefined {
+  const { schedule, isOffInDoubt } = storedSchedule(records) ?? {};
+  if (schedule === undefined) return isOffInDoubt ? forgottenOff() : pendingFirstSchedule(flags, objectors);
+  return (
+    staleRestoreSource(flags, schedule, records) ??
+    unguardedEmptyStart(flags, schedule) ??
+    pendingChange(flags, objectors) ??
+    overriddenOff(flags)
+  );
+}
+
+/** `off` applies again to copied or restored data, although the operator may only have forgotten to remove it. */
+function forgottenOff(): Condition {
+  const text = "--backup-schedule off has stopped the backups, because the data was copied or restored.";
+  return failed(name, text, "Unless this is a test cluster, remove the flag and set the schedule again.");
+}
+
+/** While there is no schedule, neither a pending `off` nor pending recipients change anything. */
+function pendingFirstSchedule(flags: Flags, objectors: Objectors): Condition | undefined {
+  return flags.backupSchedule === "off" ? undefined : pendingChange(flags, { ...objectors, recipients: [] });
+}
+
+function staleRestoreSource(flags: Flags, schedule: BackupSchedule, records: Records): Condition | undefined {
+  const source = flags.restoreFrom?.destination;
+  if (source === undefined || schedule.to.includes(source)) return undefined;
+  const flag = flags.restoreFromFile === undefined ? "--restore-from" : "--restore-from-file";
+  // A cluster that has never written there may be seeded from another one on purpose.
+  const report = storedProgress(records, source) === undefined ? warning : failed;
+  return report(
+    name,
+    `${flag} names no current backup destination, so a recovery would restore stale data.`,
+    setIt,
+  );
+}
+
+function unguardedEmptyStart(
+  { restoreFrom, preventEmptyStart: guarded = [] }: Flags,
+  schedule: BackupSchedule,
+): Condition | undefined {
+  // A member that has a source restores from it instead of starting empty.
+  if (restoreFrom !== undefined) return undefined;
+  if (guarded.length === 0 || guarded.some((one) => schedule.to.includes(one))) return undefined;
+  const text =
+    "--prevent-empty-start names no current backup destination, so members may start empty after a total loss.";
+  return warning(name, text, "Set the flag to a scheduled destination.");
+}
+
+/** A flag that replaces a stored value is pending until all voters have it (`flag-rules.ts`). */
+function pendingChange(
+  { backupSchedule }: Flags,
+  { schedule, recipients }: Objectors,
+): Condition | undefined {
+  const remedy = "Restart this member without the change, or all voting members with it.";
+  if (schedule.length > 0) {
+    const effect =
+      backupSchedule === "off"
+        ? "--backup-schedule off stops backups on this member only"
+        : "The backup flags have not replaced the schedule";
+    return warning(name, `${effect}, because ${objectionText(schedule)}.`, remedy);
+  }
+  if (recipients.length === 0) return undefined;
+  const text = `--backup-recipient has not replaced the recipients, because ${objectionText(recipients)}.`;
+  return warning(name, text, remedy);
+}
+
+function overriddenOff({ backupSchedule }: Flags): Condition | undefined {
+  if (backupSchedule !== "off") return undefined;
+  const text =
+    "--backup-schedule off is overridden by a later schedule, but would stop backups after a recovery.";
+  return warning(name, text, "Remove the flag.");
+}
