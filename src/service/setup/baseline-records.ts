@@ -4,58 +4,17 @@
  */
 import { type NamedRecord, recordLimits } from "../../state/database/named-records";
 import { type BaselineEntry, baselineKind } from "../../state/setup";
+import { type Baseline, valuesOf } from "./rules/baseline";
+import { withHistory } from "./rules/history";
 import type { Plan } from "./section";
 
-/** A new password costs a bcrypt comparison with each remembered one. */
-const passwordsMax = 4;
-/** Two such lists fit into a record beside the largest role. */
-const valuesMax = 1_500;
 /** For all objects that the file does not list. */
 const unlistedBytesMax = 512 * 1_024;
 
-/** The value that stands for the existence of an object. */
-export const existence = "+";
-export const isPasswordHash = (value: string): boolean => value.startsWith("$");
-
-/** What the file lists for an object, in the form of `former` and `applied`. */
-export function valuesOf({ grants, settings, password }: Partial<BaselineEntry> = {}): Set<string> {
-  return new Set([
-    ...(grants === undefined ? [] : [existence, ...(grants.match(/.{6}/g) ?? [])]),
-    ...(settings?.split(",").map((id, at) => at + id) ?? []),
-    ...(password === undefined ? [] : [password]),
-  ]);
-}
-
-export function withHistory(
-  entry: BaselineEntry,
-  history: Partial<Record<"former" | "applied", readonly string[]>>,
-): BaselineEntry {
-  const listed = valuesOf(entry);
-  const lists = Object.entries(history).flatMap(([name, all]) => {
-    const values = [...new Set(all).difference(listed)];
-    const others = values.filter((one) => !isPasswordHash(one)).slice(-valuesMax);
-    return values.length === 0
-      ? []
-      : [[name, [...others, ...values.filter(isPasswordHash).slice(-passwordsMax)]]];
-  });
-  return { ...entry, ...Object.fromEntries(lists) };
-}
-
-/**
- * Allows later edits of the file to reuse passwords that `keelson apply` has set. Call it only when the user's password
- * matches the file, so that such an edit cannot undo a password change made outside the file.
- */
-export function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry): BaselineEntry {
-  return withHistory(entry, {
-    former: [...former, ...applied.filter(isPasswordHash)],
-    applied: applied.filter((one) => !isPasswordHash(one)),
-  });
-}
-
-type Records = readonly NamedRecord<readonly BaselineEntry[]>[];
+export type BaselineRecords = readonly NamedRecord<readonly BaselineEntry[]>[];
 
 /** The entries by id, each with its history. What release 0.5.0 has removed from the baseline becomes history too. */
-export function readBaseline(records: Records): Map<string, BaselineEntry> {
+export function readBaseline(records: BaselineRecords): Baseline {
   const { history = [], latest = [] } = Object.groupBy(
     records.toSorted((a, b) => Math.abs(Number(a.name)) - Math.abs(Number(b.name))),
     ({ name }) => (Number(name) < 0 ? "history" : "latest"),
@@ -81,7 +40,8 @@ function partsOf(entries: readonly BaselineEntry[]): BaselineEntry[][] {
   let bytes = 0;
   for (const entry of entries) {
     const size = JSON.stringify(entry).length + 1;
-    if ((bytes += size) >= recordLimits.valueBytes) {
+    bytes += size;
+    if (bytes >= recordLimits.valueBytes) {
       parts.push([]);
       bytes = size;
     }
@@ -90,17 +50,30 @@ function partsOf(entries: readonly BaselineEntry[]): BaselineEntry[][] {
   return parts;
 }
 
-/** Replaces `records`. Of the unlisted objects, the first ones are forgotten if necessary. */
-export function recordBaseline(plan: Plan, records: Records, entries: readonly BaselineEntry[]): void {
-  let bytes = 0;
-  const history = entries
-    .toReversed()
-    .filter((one) => one.grants !== undefined || (bytes += JSON.stringify(one).length) <= unlistedBytesMax)
-    .map(
-      ({ former, applied, ...listed }) =>
-        ({ id: listed.id, former, applied, ...(valuesOf(listed).size > 0 && { listed }) }) as BaselineEntry,
-    )
-    .toReversed();
+/** Forgets the first of the unlisted objects, until the others fit into their limit. */
+function withinLimit(entries: readonly BaselineEntry[]): BaselineEntry[] {
+  const kept: BaselineEntry[] = [];
+  let unlistedBytes = 0;
+  for (const entry of entries.toReversed()) {
+    const isListed = entry.grants !== undefined;
+    if (!isListed) unlistedBytes += JSON.stringify(entry).length;
+    if (isListed || unlistedBytes <= unlistedBytesMax) kept.push(entry);
+  }
+  return kept.toReversed();
+}
+
+/** The history repeats what the file lists, so that {@link readBaseline} can tell what release 0.5.0 has changed since. */
+function historyEntryOf({ former, applied, ...listed }: BaselineEntry): BaselineEntry {
+  return { id: listed.id, former, applied, ...(valuesOf(listed).size > 0 && { listed }) } as BaselineEntry;
+}
+
+/** Replaces `records`, unless they already have these entries. */
+export function recordBaseline(
+  plan: Plan,
+  records: BaselineRecords,
+  entries: readonly BaselineEntry[],
+): void {
+  const history = withinLimit(entries).map(historyEntryOf);
   const parts = new Map([
     ...partsOf(history.flatMap(({ listed }) => listed ?? [])).entries(),
     ...partsOf(history).map((part, at) => [-1 - at, part] as const),

@@ -39,23 +39,35 @@ async function planAuthentication({ authentication, users = [] }: Setup, plan: P
 
 /** Plans the file without the access that was removed since it was last applied. Returns warnings. */
 async function planFile(setup: Setup, plan: Plan): Promise<string[]> {
-  const { auth, namedRecords } = plan.member.state;
   const baseline = new FileBaseline(plan.member, setup);
   plan.renamesIssuers = true;
   const { backup, ...others } = await baseline.plan(plan);
   await planSetup(others, plan);
-  if (backup && planFileBackup(backup, plan)) baseline.removed.push("the backup recipients");
+  const removed = [...baseline.removed];
+  if (backup && planFileBackup(backup, plan)) removed.push("the backup recipients");
   planGranted(setup, plan);
-  const isUntracked =
-    namedRecords.count(baselineKind) === 0 &&
-    auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
-  const access = plan.changes.filter(({ kind }) => ["user", "role", "issuer"].includes(kind));
-  return Object.entries({
-    "the setup file does not restore removed access": baseline.removed,
-    "the setup file does not restore replaced passwords": Array.from(plan.keptPasswords, (name) =>
-      objectText({ kind: "user", name }),
+  const keptPasswords = Array.from(plan.keptPasswords, (name) => objectText({ kind: "user", name }));
+  return [
+    ...warningAbout(removed, "the setup file does not restore removed access"),
+    ...warningAbout(keptPasswords, "the setup file does not restore replaced passwords"),
+    ...warningAbout(
+      untrackedChanges(plan),
+      "the setup file may have restored removed access or replaced passwords, because its previous version is unknown",
     ),
-    "the setup file may have restored removed access or replaced passwords, because its previous version is unknown":
-      isUntracked ? access.map(objectText) : [],
-  }).flatMap(([text, list]) => (list.length === 0 ? [] : `${text}: ${listOf(list)}`));
+  ];
+}
+
+function warningAbout(items: readonly string[], text: string): string[] {
+  return items.length === 0 ? [] : [`${text}: ${listOf(items)}`];
+}
+
+/** Without a baseline, any change of access may undo a removal, unless the cluster has no users of its own yet. */
+function untrackedChanges({ member, changes }: Plan): string[] {
+  const { auth, namedRecords } = member.state;
+  if (namedRecords.count(baselineKind) > 0) return [];
+  const hasOwnUsers = auth
+    .userNames()
+    .some((name) => name !== rootName || auth.user(name)!.password.length > 0);
+  if (!hasOwnUsers) return [];
+  return changes.filter(({ kind }) => ["user", "role", "issuer"].includes(kind)).map(objectText);
 }

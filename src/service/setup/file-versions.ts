@@ -5,10 +5,11 @@
 import { createHash } from "node:crypto";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
+import { storedSchedule } from "../../state/backup-records";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
+import { listsEarlierRecipients } from "./rules/outdated";
 import type { Plan } from "./section";
-import { listsEarlierRecipients } from "./sections/backup";
 import type { Setup } from "./setup";
 
 type Host = MemberWith<"state">;
@@ -140,8 +141,10 @@ function digestOf(setup: Setup): string {
 }
 
 async function undoesLaterFile(setup: Setup, plan: Plan): Promise<boolean> {
-  return (
-    listsEarlierRecipients(setup.backup, plan) ||
-    (await new FileBaseline(plan.member, setup).isOutdated(plan))
-  );
+  const recipients = setup.backup?.recipients;
+  if (recipients !== undefined) {
+    const checksums = storedSchedule(plan.member.state.namedRecords)?.fileRecipients ?? [];
+    if (listsEarlierRecipients(recipients, checksums)) return true;
+  }
+  return new FileBaseline(plan.member, setup).isOutdated(plan);
 }

@@ -15,6 +15,7 @@ import {
   storedSchedule,
 } from "../../../state/backup-records";
 import { scheduleWrites } from "../../backups/schedule-writes";
+import { chooseRecipients } from "../rules/recipients";
 import { closedObject, type Detail, type Plan, section } from "../section";
 
 const BackupShape = closedObject("SetupBackup", {
@@ -99,10 +100,7 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>)
   plan.record(backupScheduleKind, scheduleName, stored);
 }
 
-/**
- * Plans the section for `--apply-file`, which never brings back a removed recipient, because its identity may have leaked.
- * Nor does it disable encryption. Returns true if other recipients than the file's are kept.
- */
+/** Plans the section for `--apply-file`. Returns true if other recipients than the file's are kept. */
 export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boolean {
   if (recipients === undefined) {
     planBackup(rest, plan);
@@ -112,24 +110,23 @@ export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boo
   const { recipients: current = [], fileRecipients: lists = [] } = stored;
   const inherited = plan.member.state.lineage?.lastRecipients?.replacedRecipients;
   const replacedRecipients = replacedOf(stored, stored.replacedRecipients, inherited);
-  const checksum = recipientsChecksum(...recipients);
-  const isKnown = lists[0] === checksum;
-  const hasReplaced = checksumsOf(recipients).some((one) => replacedRecipients.includes(one));
-  const differs = recipients.join() !== current.join();
-  // Enabling encryption again discloses nothing.
-  const isKept = differs && current.length > 0 && (isKnown || hasReplaced || recipients.length === 0);
-  const fileRecipients = isKnown ? lists : [checksum, ...lists].slice(0, fileRecipientsMax);
-  const isNoted = isKnown && storedSchedule(plan.member.state.namedRecords)?.fileRecipients !== undefined;
-  const wanted = differs && !isKept ? { ...rest, recipients } : rest;
-  planBackup(wanted, plan, isNoted ? undefined : { fileRecipients, replacedRecipients });
-  return isKept;
-}
+  const [previousChecksum] = lists;
+  const action = chooseRecipients({
+    inFile: recipients,
+    inCluster: current,
+    previousChecksum,
+    removedChecksums: replacedRecipients,
+  });
+  const wanted = action === "take-from-file" ? { ...rest, recipients } : rest;
 
-/** Whether the recipients are those of an earlier version of the file. */
-export function listsEarlierRecipients(wanted: Wanted | undefined, { member }: Plan): boolean {
-  if (wanted?.recipients === undefined) return false;
-  const lists = storedSchedule(member.state.namedRecords)?.fileRecipients ?? [];
-  return lists.indexOf(recipientsChecksum(...wanted.recipients)) > 0;
+  // The file's list is recorded even if it does not take effect, so that the next file can be compared with it.
+  const checksum = recipientsChecksum(...recipients);
+  const isSameList = checksum === previousChecksum;
+  const fileRecipients = isSameList ? lists : [checksum, ...lists].slice(0, fileRecipientsMax);
+  const isRecorded =
+    isSameList && storedSchedule(plan.member.state.namedRecords)?.fileRecipients !== undefined;
+  planBackup(wanted, plan, isRecorded ? undefined : { fileRecipients, replacedRecipients });
+  return action === "keep-current";
 }
 
 /** The schedule's record, including what a recovered or upgraded cluster has not stored yet. */

@@ -218,7 +218,7 @@ export function issuersLevel(list: readonly (Wanted | Issuer)[]): number {
   return hasScopes ? issuerScopesLevel : singleSignOnLevel;
 }
 
-function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
+export function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
   return one.url === other.url && one.audience === other.audience;
 }
 

@@ -1,0 +1,52 @@
+/**
+ * The baseline is what `--apply-file` and `keelson apply` have granted. Access that is in the file and in the baseline,
+ * but not in the cluster, was removed in another way, and the file must not grant it again.
+ *
+ * The baseline has an entry for each object: a user, a role, an issuer, or the setting `authentication`. The values of an
+ * object are its existence, and hashes of its grants, settings and password. An entry has three groups of values:
+ *
+ * - `grants`, `settings` and `password` are what the previous file listed, which is the version that was applied last.
+ * - `applied` is what `keelson apply` has set, or what the file has stopped listing without revoking it.
+ * - `former` is what only earlier versions of the file listed.
+ *
+ * A value of the first two groups is called "known". The file does not set a known value again, but may set a former one.
+ */
+import { hash } from "node:crypto";
+import type { BaselineEntry } from "../../../state/setup";
+import { objectText } from "../diff";
+import type { SetupObject } from "../section";
+
+/** The entries by the id of their object. */
+export type Baseline = ReadonlyMap<string, BaselineEntry>;
+
+/** The value that stands for the existence of an object. */
+export const existence = "+";
+export const isPasswordHash = (value: string): boolean => value.startsWith("$");
+
+export function objectIdOf(object: SetupObject): string {
+  return hash("sha256", objectText(object), "base64").slice(0, 12);
+}
+
+/** All ids have six characters, because an entry stores those of its grants without separators. */
+export function valueIdOf(text: string): string {
+  return hash("sha256", text, "base64").slice(0, 6);
+}
+
+/** Different settings may have the same content, so the value includes the position of the setting. */
+export function settingValueOf(id: string, position: number): string {
+  return `${position}${id}`;
+}
+
+/** Returns what the file lists for an object, in the form of `former` and `applied`. Grants keep the file's order. */
+export function valuesOf({ grants, settings, password }: Partial<BaselineEntry> = {}): Set<string> {
+  return new Set([
+    ...(grants === undefined ? [] : [existence, ...(grants.match(/.{6}/g) ?? [])]),
+    ...(settings?.split(",").map(settingValueOf) ?? []),
+    ...(password === undefined ? [] : [password]),
+  ]);
+}
+
+/** Returns the values that were set once, so that the file must not set them again. */
+export function knownValues(entry: BaselineEntry | undefined): Set<string> {
+  return new Set([...valuesOf(entry), ...(entry?.applied ?? [])]);
+}

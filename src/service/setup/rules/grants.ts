@@ -1,0 +1,153 @@
+/**
+ * Decides which grants a listed role, user or issuer has after `--apply-file`. A grant is a permission of a role, a role of a
+ * user, or a rule of an issuer. The flag leaves objects alone that the file does not list.
+ *
+ * This is a three-way merge of the file, the cluster and the baseline. The file takes precedence, except over a change from
+ * outside the file that has reduced access. An operator may have made that change in an emergency, so no restart may undo it.
+ */
+import { type Access, within } from "./access";
+
+export interface ObjectFacts {
+  /** The baseline shows that the file or `keelson apply` has listed the object before. */
+  readonly isKnown: boolean;
+  readonly isInCluster: boolean;
+}
+
+export type ObjectAction = "take-from-file" | "keep-deleted" | "merge-grants";
+
+export function chooseObjectAction({ isKnown, isInCluster }: ObjectFacts): ObjectAction {
+  // Without a baseline, nothing shows that access was removed.
+  if (!isKnown) return "take-from-file";
+  return isInCluster ? "merge-grants" : "keep-deleted";
+}
+
+/** How grants of one kind are compared. `grant-kinds.ts` has the three kinds. */
+export interface GrantKind<Grant> {
+  /** Describes the grant. The baseline stores a hash of this text. */
+  textOf(grant: Grant): string;
+  /** An object has at most one grant for each scope. */
+  scopeOf(grant: Grant): string;
+  /** Identifies the clients that get the access. A grant can only replace one for the same clients. */
+  granteeOf(grant: Grant): string;
+  accessOf(grant: Grant): Access;
+  /** Whether another grant that includes this one's access shows that this one was widened. */
+  canBeWidened(grant: Grant): boolean;
+}
+
+/** A grant with its id in the baseline. */
+export interface Identified<Grant> {
+  readonly grant: Grant;
+  readonly id: string;
+}
+
+export interface GrantFacts<Grant> {
+  readonly inFile: readonly Identified<Grant>[];
+  readonly inCluster: readonly Identified<Grant>[];
+  /** The grants that the previous file listed. */
+  readonly previousIds: ReadonlySet<string>;
+  /** The grants that were set once, including the previous file's. See `baseline.ts`. */
+  readonly knownIds: ReadonlySet<string>;
+}
+
+export interface MergedGrants<Grant> {
+  /** All grants that the object has afterwards. */
+  readonly granted: Grant[];
+  /** The grants that the file lists, but does not grant again. */
+  readonly withheld: Grant[];
+  /** The grants that the cluster has, and that the file takes away. */
+  readonly revokedIds: Set<string>;
+}
+
+/**
+ * 1. A listed grant is granted, unless it was removed outside the file.
+ * 2. A removed grant is granted nevertheless if it was only widened.
+ * 3. An unlisted grant is revoked, unless it is a narrower replacement for removed ones.
+ */
+export function mergeGrants<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
+  const removed = removedOutside(facts);
+  const candidates = possibleReplacements(facts, removed, kind);
+  const narrowerByScope = narrowerReplacements(candidates, removed, kind);
+  const wider = candidates.filter(({ grant }) => !narrowerByScope.has(kind.scopeOf(grant)));
+  const wasWidened = widenedBy(wider, kind);
+
+  const granted = new Set<Grant>();
+  const withheld: Grant[] = [];
+  for (const listed of facts.inFile) {
+    const { grant } = listed;
+    if (!removed.has(listed)) {
+      granted.add(grant);
+      continue;
+    }
+    const replacement = narrowerByScope.get(kind.scopeOf(grant));
+    if (replacement !== undefined) {
+      // The replacement takes the same position, because the order of an issuer's rules matters.
+      granted.add(replacement.grant);
+      withheld.push(grant);
+    } else if (wasWidened(grant)) granted.add(grant);
+    else withheld.push(grant);
+  }
+  const replacements = [...narrowerByScope.values()];
+  for (const { grant } of replacements) granted.add(grant);
+
+  const revokedIds = idsOf(facts.inCluster).difference(idsOf([...facts.inFile, ...replacements]));
+  return { granted: [...granted], withheld, revokedIds };
+}
+
+/** A listed grant that was set once, and that the cluster lacks, was removed outside the file. */
+function removedOutside<Grant>({ inFile, inCluster, knownIds }: GrantFacts<Grant>): Set<Identified<Grant>> {
+  const clusterIds = idsOf(inCluster);
+  return new Set(inFile.filter(({ id }) => knownIds.has(id) && !clusterIds.has(id)));
+}
+
+/**
+ * Only a grant that was added outside the file can have replaced a removed one. It does not count if the file grants
+ * something for the same scope, because the object cannot have both.
+ */
+function possibleReplacements<Grant>(
+  { inFile, inCluster, previousIds }: GrantFacts<Grant>,
+  removed: ReadonlySet<Identified<Grant>>,
+  { scopeOf }: GrantKind<Grant>,
+): Identified<Grant>[] {
+  if (removed.size === 0) return [];
+  const takenScopes = new Set(inFile.filter((one) => !removed.has(one)).map(({ grant }) => scopeOf(grant)));
+  return inCluster.filter(({ grant, id }) => !previousIds.has(id) && !takenScopes.has(scopeOf(grant)));
+}
+
+/** A replacement stays if it grants nothing beyond the removed grants. Dropping it too would lock its clients out. */
+function narrowerReplacements<Grant>(
+  candidates: readonly Identified<Grant>[],
+  removed: ReadonlySet<Identified<Grant>>,
+  kind: GrantKind<Grant>,
+): Map<string, Identified<Grant>> {
+  const isCovered = coveredBy([...removed], kind);
+  const narrower = candidates.filter(({ grant }) => isCovered(grant));
+  return new Map(narrower.map((one) => [kind.scopeOf(one.grant), one]));
+}
+
+/** A grant that wider ones have replaced is still in effect, so granting it again restores no access. */
+function widenedBy<Grant>(
+  wider: readonly Identified<Grant>[],
+  kind: GrantKind<Grant>,
+): (grant: Grant) => boolean {
+  const isCovered = coveredBy(wider, kind);
+  return (grant) => isCovered(grant) && kind.canBeWidened(grant);
+}
+
+/** Returns a function that tells whether `others` together give the same clients all the access of a grant. */
+function coveredBy<Grant>(
+  others: readonly Identified<Grant>[],
+  { granteeOf, accessOf }: GrantKind<Grant>,
+): (grant: Grant) => boolean {
+  const grants = others.map(({ grant }) => grant);
+  const checks = new Map<string, (access: Access) => boolean>();
+  for (const [grantee, own] of Map.groupBy(grants, granteeOf))
+    checks.set(grantee, within(own.flatMap(accessOf)));
+  return (grant) => {
+    const isWithin = checks.get(granteeOf(grant));
+    return isWithin !== undefined && isWithin(accessOf(grant));
+  };
+}
+
+function idsOf(grants: readonly Identified<unknown>[]): Set<string> {
+  return new Set(grants.map(({ id }) => id));
+}

@@ -1,0 +1,128 @@
+/** Decides what the baseline remembers after a setup is applied. `baseline.ts` explains the fields of an entry. */
+import type { BaselineEntry } from "../../../state/setup";
+import { type Baseline, isPasswordHash, valuesOf } from "./baseline";
+
+/** A new password costs a bcrypt comparison with each remembered one. */
+const passwordsMax = 4;
+/** Two such lists fit into a record beside the largest role. */
+const valuesMax = 1_500;
+
+/** What applying a file does. All keys and set members that stand for objects are object ids. */
+export interface AppliedFile {
+  /** What the file lists, including the access that it does not grant again. */
+  readonly listed: Baseline;
+  /** The grants of each object that the cluster has before the file is applied, but not afterwards. */
+  readonly revoked: ReadonlyMap<string, ReadonlySet<string>>;
+  /** The users who have the listed password once the file is applied. */
+  readonly usersWithListedPassword: ReadonlySet<string>;
+  readonly usersInCluster: readonly string[];
+  readonly issuersInCluster: readonly string[];
+}
+
+/** Returns the baseline after `--apply-file`. If it is too large, its first unlisted entries are forgotten. */
+export function baselineAfterFile(before: Baseline, file: AppliedFile): BaselineEntry[] {
+  const listed = new Map(file.listed);
+  for (const entry of [...unlistedPasswords(before, file), ...unlistedIssuers(before, file)])
+    listed.set(entry.id, entry);
+
+  const after = new Map(before);
+  for (const id of new Set([...before.keys(), ...listed.keys()])) {
+    const entry = entryAfterFile(before.get(id) ?? { id }, listed.get(id) ?? { id }, file.revoked.get(id));
+    // A listed object moves to the end, so that it is the last to be forgotten later.
+    if (entry.grants !== undefined) after.delete(id);
+    after.set(id, file.usersWithListedPassword.has(id) ? releasePasswords(entry) : entry);
+  }
+  return [...after.values()];
+}
+
+/**
+ * The password of an existing user stays known when the file drops that user. Otherwise, listing the user again would
+ * bring back a replaced password.
+ */
+function unlistedPasswords(before: Baseline, { listed, usersInCluster }: AppliedFile): BaselineEntry[] {
+  return usersInCluster.flatMap((id) => {
+    const password = before.get(id)?.password;
+    return listed.has(id) || password === undefined ? [] : [{ id, password }];
+  });
+}
+
+/**
+ * An existing issuer keeps its entry when the file drops it. Otherwise, its rules would pass for restrictions from outside
+ * the file when it is listed again.
+ */
+function unlistedIssuers(
+  before: Baseline,
+  { listed, revoked, issuersInCluster }: AppliedFile,
+): BaselineEntry[] {
+  return issuersInCluster.flatMap((id) => {
+    // The file revokes the rules of an unlisted issuer only by renaming it.
+    const isListedOrRenamed = listed.has(id) || revoked.has(id);
+    if (isListedOrRenamed) return [];
+    const { grants, settings } = before.get(id) ?? {};
+    return grants === undefined || settings === undefined ? [] : [{ id, grants, settings }];
+  });
+}
+
+/**
+ * A revert may grant again only what the file itself has taken away. So a grant stays known until the file revokes it, and
+ * one that was already missing from the cluster stays known after the file drops it. The existence of an object is never
+ * revoked. A setting or password that the file replaces always becomes a former value.
+ */
+function entryAfterFile(
+  before: BaselineEntry,
+  listed: BaselineEntry,
+  revoked: ReadonlySet<string> = new Set(),
+): BaselineEntry {
+  const { former = [], applied = [], grants } = before;
+  const grantedByFile = grants === undefined ? [] : valuesOf({ grants });
+  const stillKnown = new Set([...applied, ...grantedByFile]).difference(revoked);
+  return withHistory(listed, {
+    former: [...former, ...valuesOf(before).difference(stillKnown)],
+    applied: [...stillKnown],
+  });
+}
+
+/**
+ * Returns the baseline after `keelson apply`. What the command sets becomes known, because the same file may reach a member
+ * later, after some of its access was removed.
+ */
+export function baselineAfterCommand(before: Baseline, listed: Baseline): BaselineEntry[] {
+  const after = new Map(before);
+  for (const [id, given] of listed) {
+    const stored = before.get(id) ?? { id };
+    const entry = withHistory(stored, { applied: [...(stored.applied ?? []), ...valuesOf(given)] });
+    const setsFilePassword = given.password !== undefined && given.password === stored.password;
+    after.set(id, setsFilePassword ? releasePasswords(entry) : entry);
+  }
+  return [...after.values()];
+}
+
+/**
+ * Allows later edits of the file to reuse passwords that `keelson apply` has set. Call it only when the user's password
+ * matches the file, so that such an edit cannot undo a password change made outside the file.
+ */
+function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry): BaselineEntry {
+  return withHistory(entry, {
+    former: [...former, ...applied.filter(isPasswordHash)],
+    applied: applied.filter((one) => !isPasswordHash(one)),
+  });
+}
+
+/** Sets the given lists, without the values that the entry itself lists. A list that is then empty is not set. */
+export function withHistory(
+  entry: BaselineEntry,
+  history: Partial<Record<"former" | "applied", readonly string[]>>,
+): BaselineEntry {
+  const listed = valuesOf(entry);
+  const lists = Object.entries(history).flatMap(([name, all]) => {
+    const values = [...new Set(all).difference(listed)];
+    return values.length === 0 ? [] : [[name, newestOf(values)]];
+  });
+  return { ...entry, ...Object.fromEntries(lists) };
+}
+
+function newestOf(values: readonly string[]): string[] {
+  const passwords = values.filter(isPasswordHash);
+  const others = values.filter((one) => !isPasswordHash(one));
+  return [...others.slice(-valuesMax), ...passwords.slice(-passwordsMax)];
+}
