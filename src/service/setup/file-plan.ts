@@ -1,11 +1,13 @@
-/** Plans what `--apply-file` changes in the cluster, once `file-versions.ts` has chosen the action. */
+/** Plans what `--apply-file` changes in the cluster, once `rules/versions.ts` has chosen the action. */
+import { assert } from "../../base/assert";
 import { shortened } from "../../base/text/format";
 import { inByteOrder, rootName } from "../../state/auth/auth-table";
 import { baselineKind } from "../../state/setup";
 import { objectText } from "./diff";
 import { FileBaseline } from "./file-baseline";
-import type { FileAction, FileVersions } from "./file-versions";
+import { type FileVersions, lacksAuthentication } from "./file-versions";
 import { planGranted } from "./granted-access";
+import type { FileAction } from "./rules/versions";
 import type { Plan } from "./section";
 import { noteFileRecipients, planFileBackup } from "./sections/backup";
 import { planSetup, type Setup } from "./setup";
@@ -19,22 +21,27 @@ export async function planAction(
   versions: FileVersions,
   plan: Plan,
 ): Promise<string[]> {
-  if (action !== "wait") await versions.record(setup, plan, { takesEffect: action === "apply" });
-  if (action === "apply") return planFile(setup, plan);
-  if (action === "skip" && setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
-  await planAuthentication(setup, plan);
+  if (action === "apply") {
+    await versions.record(setup, plan, { takesEffect: true });
+    return planFile(setup, plan);
+  }
+  if (action === "skip") {
+    await versions.record(setup, plan, { takesEffect: false });
+    if (setup.backup?.recipients) noteFileRecipients(setup.backup.recipients, plan);
+  }
+  if (lacksAuthentication(setup, plan.member)) await planAuthentication(setup, plan);
   return [];
 }
 
 /** A member must not serve without the authentication that its file requires, whichever version that is. */
-async function planAuthentication({ authentication, users = [] }: Setup, plan: Plan): Promise<void> {
+async function planAuthentication({ users = [] }: Setup, plan: Plan): Promise<void> {
   const { auth } = plan.member.state;
-  if (authentication !== true || auth.enabled) return;
   // Authentication cannot be enabled without root. If root exists, it keeps its password and its roles.
-  const listed = users.find(({ name }) => name === rootName)!;
+  const listed = users.find(({ name }) => name === rootName);
+  assert(listed !== undefined, "a validated setup that requires authentication lists root");
   const roles = inByteOrder(new Set([rootName, ...(auth.user(rootName)?.roles ?? [])]));
   plan.keptPasswords.add(rootName);
-  await planSetup({ users: [{ ...listed, roles }], authentication }, plan);
+  await planSetup({ users: [{ ...listed, roles }], authentication: true }, plan);
 }
 
 /** Plans the file without the access that was removed since it was last applied. Returns warnings. */

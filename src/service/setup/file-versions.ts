@@ -1,7 +1,4 @@
-/**
- * One version of the setup file is in effect. Decides whether a member's file may replace it, and records which version
- * each member has. `README.md` explains why.
- */
+/** Records which version of the setup file each member has, and gathers the facts for `rules/versions.ts`. */
 import { createHash } from "node:crypto";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
@@ -9,6 +6,7 @@ import { storedSchedule } from "../../state/backup-records";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
 import { listsEarlierRecipients } from "./rules/outdated";
+import type { FileFacts } from "./rules/versions";
 import type { Plan } from "./section";
 import type { Setup } from "./setup";
 
@@ -16,39 +14,6 @@ type Host = MemberWith<"state">;
 
 /** The record's key for the version in effect. The other keys are member ids. */
 const inEffectKey = "latest";
-
-export interface FileFacts {
-  /** The file is that version. */
-  readonly isInEffect: boolean;
-  /** The file is this member's previous one. A new or repaired member has none, so any member's counts. */
-  readonly isUnchanged: boolean;
-  /** The names of the current members that have the version in effect. */
-  readonly upToDateMembers: readonly string[];
-  /** This member is one of them. */
-  readonly wasUpToDate: boolean;
-  /** The file would undo a later one. Only examined if no member is up to date. */
-  readonly isOutdated: boolean;
-  /** The file requires authentication, and that is disabled. */
-  readonly lacksAuthentication: boolean;
-}
-
-/**
- * - `apply`: the file is applied, and becomes the version in effect.
- * - `skip`: the file has been applied before. It is only recorded as this member's.
- * - `wait`: the member is behind. The file is neither applied nor recorded.
- */
-export type FileAction = "apply" | "skip" | "wait";
-
-export function chooseAction(facts: FileFacts): FileAction {
-  // A restart undoes nothing that was changed outside the file, unless that has left the cluster open.
-  if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
-  // Only an edit can replace the version in effect, even if the last member with that version has been removed.
-  if (facts.isUnchanged) return "skip";
-  // Fast-forward only: an edit counts if it was made to the version in effect.
-  if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
-  // No rollout can reach the version in effect any more, so only the file's content can show its age.
-  return facts.isOutdated ? "wait" : "apply";
-}
 
 /** Which version each member has, as the record says. Versions are salted hashes of a file's content. */
 export class FileVersions {
@@ -99,7 +64,7 @@ export class FileVersions {
       upToDateMembers,
       wasUpToDate: this.#isUpToDate(this.#id),
       isOutdated: upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan)),
-      lacksAuthentication: setup.authentication === true && !this.member.state.auth.enabled,
+      lacksAuthentication: lacksAuthentication(setup, this.member),
     };
   }
 
@@ -133,6 +98,10 @@ export class FileVersions {
       if (hash !== undefined && (await passwords.matches(digest, Buffer.from(hash)))) equal.push(hash);
     return equal;
   }
+}
+
+export function lacksAuthentication(setup: Setup, member: Host): boolean {
+  return setup.authentication === true && !member.state.auth.enabled;
 }
 
 /** The digest covers passwords, so it is stored like one. */

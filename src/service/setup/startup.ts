@@ -1,8 +1,8 @@
-/** Applies `--apply-file` when a member starts, and holds clients back until then. `README.md` explains the rules. */
+/** Applies `--apply-file` when a member starts, and holds clients back until then. `rules/serving.ts` has the rules. */
 import { ownCall } from "../../api/plain-call";
-import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
+import type { Condition } from "../../base/domain/condition";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
-import { issuerScopesLevel, setupBaselineLevel, setupLevel } from "../../base/feature-level";
+import { setupBaselineLevel } from "../../base/feature-level";
 import type { Logger } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { storedRecipients } from "../../state/backup-records";
@@ -10,11 +10,27 @@ import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/se
 import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
 import { FileBaseline } from "./file-baseline";
+import * as conditions from "./file-condition";
 import { listOf, planAction } from "./file-plan";
-import { chooseAction, type FileFacts, FileVersions } from "./file-versions";
+import { FileVersions, lacksAuthentication } from "./file-versions";
 import { wouldDropAccess } from "./granted-access";
-import type { Plan } from "./section";
-import { issuersLevel } from "./sections/issuers";
+import {
+  attemptsFile,
+  fileToCompare,
+  mayCompare,
+  mayServeEarly,
+  requiredSupport,
+  servesEarly,
+  type StartFacts,
+} from "./rules/serving";
+import {
+  chooseAction,
+  chooseTrialAction,
+  type FileAction,
+  type FileFacts,
+  judgeComparison,
+} from "./rules/versions";
+import type { Change, Plan } from "./section";
 import { type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
 
@@ -23,10 +39,6 @@ type Host = MemberWith<"cluster" | "conditions" | "state">;
 const retryMs = 500;
 const pollMs = 20;
 const followRetryMs = 5_000;
-/** How long attempts may fail for a reason that is usually temporary. */
-const patienceMs = 30_000;
-const conditionName = "setup-file";
-const correctIt = "Correct the file, and restart this member.";
 
 /** What the file contains now. Neither field is set if it cannot be read again, because it is a pipe. */
 export interface FileOnDisk {
@@ -50,13 +62,20 @@ interface StartupParts {
   readonly onDisk: () => FileOnDisk | undefined;
 }
 
+/** What the last plan of a successful attempt has found. */
+interface Attempt {
+  readonly facts: FileFacts;
+  readonly action: FileAction;
+  readonly warnings: readonly string[];
+}
+
 export class StartupApply {
   /** Whether the file from the start has been dealt with, even if it has to wait for a rollout. */
-  #isStarted = false;
+  #isSettled = false;
   /** The version of the file that is recorded as this member's. */
   #applied: Setup | undefined;
   /** Why the file from the start is not applied. */
-  #unapplied = notChecked(conditionName, "The setup file is being applied.");
+  #unapplied = conditions.beingApplied;
   #failingSinceMs: number | undefined;
   /** Why a later version of the file is not applied, and the versions of the state that it was compared with. */
   #changed: { readonly setup: Setup; readonly versions: string; readonly condition: Condition } | undefined;
@@ -65,7 +84,7 @@ export class StartupApply {
   /** Why the last attempt failed. */
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
-  #isWaitingPointless = false;
+  #hasWaitedInVain = false;
   /** The version of the record of files in which this member last looked for equal files. */
   #matchedAt: number | undefined;
 
@@ -80,9 +99,10 @@ export class StartupApply {
   /** Resolves when clients may be served. Calls `waiting` repeatedly until then. Rejects if the member stops. */
   async allowsClients(waiting: () => void): Promise<void> {
     const { member, log, path } = this.parts;
-    while (!this.#isStarted) {
+    while (!this.#isSettled) {
       if (member.stopping) throw refuse("stopped");
-      if (this.#mayServeEarly() && (this.#isWaitingPointless || member.view.leader === 0n))
+      const hasLeader = member.view.leader !== 0n;
+      if (servesEarly({ ...this.#startFacts(), hasLeader, hasWaitedInVain: this.#hasWaitedInVain }))
         return log.warn("serving clients before the setup file is applied; retrying in the background", {
           file: path,
         });
@@ -91,80 +111,49 @@ export class StartupApply {
     }
   }
 
-  #mayServeEarly(): boolean {
+  #startFacts(): StartFacts {
     const { member, setup } = this.parts;
-    if (setup.authentication !== true || member.state.auth.enabled) return true;
-    // Members of an older release serve without authentication anyway, and waiting for them would stop their upgrade.
-    const { level } = this.#needed;
-    return member.state.cluster.members().some(({ ID }) => (member.newestLevelOf(ID) ?? level) < level);
+    const { level } = requiredSupport(setup);
+    const levels = member.state.cluster.members().map(({ ID }) => member.newestLevelOf(ID));
+    return {
+      isSettled: this.#isSettled,
+      lacksAuthentication: lacksAuthentication(setup, member),
+      hasOlderMember: levels.some((newest) => newest !== undefined && newest < level),
+    };
   }
 
-  /** What all members must support. */
-  get #needed(): { readonly level: number; readonly release: string } {
-    const { issuers = [] } = this.parts.setup;
-    if (issuers.length === 0) return { level: setupLevel, release: "0.3.0" };
-    const level = issuersLevel(issuers);
-    return { level, release: level === issuerScopesLevel ? "0.5.0" : "0.4.0" };
-  }
-
-  #condition(): Condition {
-    const file = this.parts.onDisk();
-    if (file?.problem !== undefined)
-      return this.#failure(
-        "is missing or invalid",
-        file.problem,
-        "Restore or correct the file before you restart this member.",
-      );
-    if (this.#edited !== undefined)
-      return (
-        this.#changed?.condition ??
-        notChecked(conditionName, "The setup file is being compared with the cluster.")
-      );
-    if (this.#applied === undefined) return this.#unapplied;
-    const versions = new FileVersions(this.parts.member);
-    if (versions.isBehind) return notInEffect(versions.upToDateMembers);
-    if (this.#removed?.list) {
-      const text = "The setup file lists access that was removed from the cluster";
-      const remedy = "Remove it from the file too. To grant it again, run keelson apply with the file.";
-      const forRoot = { text: `${text}: ${this.#removed.list}.`, remedy };
-      return { ...warning(conditionName, `${text}.`, remedy), forRoot };
-    }
-    const listed = this.#applied.backup?.recipients?.toSorted();
-    if (listed && listed.join() !== storedRecipients(this.parts.member.state.namedRecords).toSorted().join())
-      return warning(
-        conditionName,
-        "The backup recipients in the setup file are not in effect, because they may be outdated.",
-        "Update the file. To use its recipients, run keelson apply with the file.",
-      );
-    return file === undefined
-      ? notChecked(conditionName, "The setup file was applied, but has not been read recently.")
-      : verified(conditionName, "The setup file is applied.");
-  }
-
-  /** Only root sees the cause, because it may name users and issuers. */
-  #failure(what: string, cause: string, remedy: string): Condition {
-    const forRoot = { text: `The setup file ${this.parts.path} ${what}: ${cause}.`, remedy };
-    return { ...failed(conditionName, `The setup file ${what}.`, remedy), forRoot };
-  }
-
-  /** The file on disk, if it is not the version that this member has applied or is applying. */
-  get #edited(): Setup | undefined {
-    const { member, onDisk } = this.parts;
-    const setup = onDisk()?.setup;
+  #fileToCompare(): Setup | undefined {
+    const { member, setup, onDisk } = this.parts;
     const { hasOwn, isOrphaned } = new FileVersions(member);
-    // The file is waiting, a restore with users has removed the record, or any file may become the version in effect.
-    if (this.#isStarted && (this.#applied === undefined || !hasOwn || isOrphaned))
-      return setup ?? this.#applied ?? this.parts.setup;
-    return Bun.deepEquals(setup, this.#applied ?? this.parts.setup) ? undefined : setup;
+    return fileToCompare({
+      atStart: setup,
+      onDisk: onDisk()?.setup,
+      recorded: this.#applied,
+      isSettled: this.#isSettled,
+      hasOwnRecord: hasOwn,
+      isOrphaned,
+    });
+  }
+
+  /** Reports the first state that applies. */
+  #condition(): Condition {
+    const { member, path, onDisk } = this.parts;
+    const file = onDisk();
+    if (file?.problem !== undefined) return conditions.unreadable(path, file.problem);
+    if (this.#fileToCompare() !== undefined) return this.#changed?.condition ?? conditions.beingCompared;
+    if (this.#applied === undefined) return this.#unapplied;
+    const versions = new FileVersions(member);
+    if (versions.isBehind) return conditions.notInEffect(versions.upToDateMembers);
+    if (this.#removed?.list) return conditions.listsRemovedAccess(this.#removed.list);
+    if (listsOtherRecipients(this.#applied, member)) return conditions.recipientsNotInEffect;
+    return file === undefined ? conditions.notReadRecently : conditions.applied;
   }
 
   async #run(): Promise<void> {
     const { member, log } = this.parts;
     for (; !member.stopping; await member.pause(retryMs)) {
-      // Stop retrying a rejected file once it is edited. A late success would overwrite the corrected setup.
-      const isSuperseded =
-        this.#unapplied.state === "failed" && this.#edited !== undefined && this.#mayServeEarly();
-      if (!this.#isStarted && !isSuperseded) await this.#apply();
+      const isRejectedAndEdited = this.#unapplied.state === "failed" && this.#fileToCompare() !== undefined;
+      if (attemptsFile({ ...this.#startFacts(), isRejectedAndEdited })) await this.#apply();
       try {
         if (!member.stopping) await this.#follow();
       } catch (error) {
@@ -186,56 +175,68 @@ export class StartupApply {
   }
 
   async #apply(): Promise<void> {
-    const { member, log, path, setup } = this.parts;
+    const { member, setup } = this.parts;
     try {
-      let outcome!: { facts: FileFacts; warnings: string[] };
-      const committed = await this.#commit(async (plan) => {
+      let attempt!: Attempt;
+      const { changes } = await this.#commit(async (plan) => {
         const versions = new FileVersions(member);
         const facts = await versions.factsOf(setup, plan);
-        outcome = { facts, warnings: await planAction(chooseAction(facts), setup, versions, plan) };
+        const action = chooseAction(facts);
+        attempt = { facts, action, warnings: await planAction(action, setup, versions, plan) };
       });
-      const action = chooseAction(outcome.facts);
-      this.#isStarted = true;
-      if (action !== "wait") this.#applied = setup;
-      for (const text of outcome.warnings) log.warn(text, { file: path });
-      const fields = { file: path, changes: committed.changes.map(changeText) };
-      if (action === "apply") log.info("applied the setup file", fields);
-      else if (action === "skip")
-        log.info("skipping the setup file: it has not changed since it was last applied", fields);
-      else
-        log.warn("skipping the setup file: it may be older than the version in effect", {
-          ...fields,
-          remedy: this.#remedyFor(outcome.facts),
-        });
+      this.#isSettled = true;
+      if (attempt.action !== "wait") this.#applied = setup;
+      this.#logAttempt(attempt, changes);
     } catch (error) {
-      const problem = isRefusal(error, "olderMembers")
-        ? `all members must have connected at least once and run Keelson ${this.#needed.release} or later`
-        : messageOf(error);
-      if (problem !== this.#problem && !member.stopping)
-        log.warn("cannot apply the setup file yet", { file: path, reason: problem });
-      this.#problem = problem;
-      this.#unapplied = this.#judge(error, problem);
-      this.#isWaitingPointless = !member.stopping && this.#mayServeEarly();
+      this.#noteFailure(error);
     }
   }
 
-  #judge(error: unknown, problem: string): Condition {
-    if (error instanceof BadSetup) return this.#failure("is not applied", problem, correctIt);
-    const text = `The setup file is not applied yet: ${problem}.`;
-    if (isRefusal(error, "olderMembers")) return notChecked(conditionName, text);
-    const nowMs = this.parts.member.monotonicMs();
-    return nowMs < (this.#failingSinceMs ??= nowMs) + patienceMs
-      ? notChecked(conditionName, text)
-      : overdue(conditionName, text);
+  #logAttempt({ facts, action, warnings }: Attempt, changes: readonly Change[]): void {
+    const { log, path } = this.parts;
+    for (const text of warnings) log.warn(text, { file: path });
+    const fields = { file: path, changes: changes.map(changeText) };
+    switch (action) {
+      case "apply":
+        return log.info("applied the setup file", fields);
+      case "skip":
+        return log.info("skipping the setup file: it has not changed since it was last applied", fields);
+      case "wait":
+        return log.warn("skipping the setup file: it may be older than the version in effect", {
+          ...fields,
+          remedy: this.#remedyFor(facts),
+        });
+    }
+  }
+
+  #noteFailure(error: unknown): void {
+    const { member, log, path, setup } = this.parts;
+    const problem = isRefusal(error, "olderMembers")
+      ? `all members must have connected at least once and run Keelson ${requiredSupport(setup).release} or later`
+      : messageOf(error);
+    if (problem !== this.#problem && !member.stopping)
+      log.warn("cannot apply the setup file yet", { file: path, reason: problem });
+    this.#problem = problem;
+    this.#unapplied = this.#conditionAfter(error, problem);
+    this.#hasWaitedInVain = !member.stopping && mayServeEarly(this.#startFacts());
+  }
+
+  #conditionAfter(error: unknown, problem: string): Condition {
+    const { member, path } = this.parts;
+    if (error instanceof BadSetup) return conditions.rejected(path, problem);
+    // A rolling upgrade has no deadline, so waiting for it is never overdue.
+    if (isRefusal(error, "olderMembers")) return conditions.notAppliedYet(problem);
+    const nowMs = member.monotonicMs();
+    this.#failingSinceMs ??= nowMs;
+    return conditions.notAppliedYet(problem, nowMs - this.#failingSinceMs);
   }
 
   async #follow(): Promise<void> {
     await this.#updateRecords();
     await this.#matchEqualFiles();
-    const edited = this.#edited;
-    if (edited === undefined) this.#changed = undefined;
-    // Clients that wait for authentication must not be admitted because of a file that no longer asks for it.
-    else if (this.#isStarted || this.#mayServeEarly()) await this.#compare(edited);
+    const file = this.#fileToCompare();
+    if (file === undefined) this.#changed = undefined;
+    else if (mayCompare(this.#startFacts())) await this.#compare(file);
     if (this.#applied !== undefined) await this.#findRemoved(this.#applied);
   }
 
@@ -243,14 +244,11 @@ export class StartupApply {
   async #updateRecords(): Promise<void> {
     const { member, service } = this.parts;
     const applied = this.#applied;
-    const isMissing = ({ namedRecords, featureLevel } = member.state): boolean =>
-      featureLevel >= setupBaselineLevel &&
-      namedRecords.count(baselineKind) === 0 &&
-      namedRecords.count(appliedFilesKind) > 0;
-    if (applied === undefined || !(isMissing() || service.access.needsUpdate)) return;
+    if (applied === undefined) return;
+    if (!lacksBaseline(member) && !service.access.needsUpdate) return;
     await this.#commit(async (plan) => {
       service.access.planUpdate(applied, plan);
-      if (isMissing()) await new FileBaseline(member, applied).plan(plan);
+      if (lacksBaseline(member)) await new FileBaseline(member, applied).plan(plan);
     });
   }
 
@@ -289,67 +287,60 @@ export class StartupApply {
     if (this.#changed?.versions === versions && Bun.deepEquals(this.#changed.setup, setup)) return;
     try {
       await this.#commit((plan) => this.#planRecordOnly(setup, plan));
-      this.#isStarted = true;
+      this.#isSettled = true;
       this.#applied = setup;
     } catch (error) {
       if (!(error instanceof NotRecorded || error instanceof BadSetup)) throw error;
       const condition =
-        error instanceof BadSetup
-          ? this.#failure("is not applied", error.message, correctIt)
-          : error.condition;
+        error instanceof BadSetup ? conditions.rejected(this.parts.path, error.message) : error.condition;
       this.#changed = { setup, versions, condition };
     }
   }
 
   /** @throws {NotRecorded} if the file would change more than the records about it. */
   async #planRecordOnly(setup: Setup, plan: Plan): Promise<void> {
-    const { member } = this.parts;
-    const unknown = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
-    for (const { name } of unknown) plan.keptPasswords.add(name);
+    const { member, path } = this.parts;
+    const unread = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
+    for (const { name } of unread) plan.keptPasswords.add(name);
     const versions = new FileVersions(member);
-    const facts = await versions.factsOf(setup, plan);
-    const action = chooseAction(facts);
-    // A version that no member has must not stay recorded once the cluster matches another. Its rollout would be skipped.
-    const mayTakeOver = action === "skip" && !facts.isInEffect && versions.isOrphaned;
-    // The plan of a file that has to wait shows what is pending.
-    await planAction(action === "wait" || mayTakeOver ? "apply" : action, setup, versions, plan);
-    if (mayTakeOver && plan.changes.length > 0) throw new NotRecorded(notInEffect([]));
-    if (plan.changes.length > 0) {
-      const pending = listOf(plan.changes.map(objectText));
-      throw new NotRecorded(
-        this.#failure("has changes that are not applied", pending, this.#remedyFor(facts)),
-      );
+    const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
+    await planAction(chooseTrialAction(file), setup, versions, plan);
+    const trial = { hasChanges: plan.changes.length > 0, hasUnreadPassword: unread.length > 0 };
+    switch (judgeComparison(file, trial)) {
+      case "record":
+        return;
+      case "record-if-complete":
+        if (wouldDropAccess(setup, member.state))
+          throw new NotRecorded(conditions.notInEffect(file.upToDateMembers));
+        return;
+      case "not-in-effect":
+        throw new NotRecorded(conditions.notInEffect([]));
+      case "changes-pending": {
+        const pending = listOf(plan.changes.map(objectText));
+        throw new NotRecorded(conditions.changesPending(path, pending, this.#remedyFor(file)));
+      }
+      case "password-not-read":
+        throw new NotRecorded(conditions.passwordNotRead);
     }
-    // An outdated password may come from the environment of this process, so it must not become the baseline.
-    if (unknown.length > 0) {
-      const text =
-        "The setup file has a new passwordEnv, which is read at the next start. The rest is applied.";
-      throw new NotRecorded(notChecked(conditionName, text));
-    }
-    // A copy from before a user was added changes nothing either. The status would advise deleting that user.
-    if (action === "wait" && facts.upToDateMembers.length > 0 && wouldDropAccess(setup, member.state))
-      throw new NotRecorded(notInEffect(facts.upToDateMembers));
   }
 
-  /** How to apply the pending changes. Names only members whose restart would apply them. */
   #remedyFor(facts: FileFacts): string {
     const { id, state } = this.parts.member;
-    if (chooseAction(facts) !== "wait") {
-      const name = state.cluster.members().find(({ ID }) => ID === id)?.name || "this member";
-      return `Restart ${name}, or run keelson apply with the file.`;
-    }
-    return facts.upToDateMembers.length > 0
-      ? `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`
-      : "The file would undo a later version. Update it, or run keelson apply with it.";
+    const name = state.cluster.members().find(({ ID }) => ID === id)?.name || "this member";
+    return conditions.remedyFor(facts, name);
   }
 }
 
-function notInEffect(upToDateMembers: readonly string[]): Condition {
-  return warning(
-    conditionName,
-    "Another version of the setup file is in effect.",
-    upToDateMembers.length > 0
-      ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
-      : "No member has that version. Give all members the correct file, and run keelson apply with it.",
+/** Whether a file has been applied without a baseline, and the cluster can store one. */
+function lacksBaseline({ state: { namedRecords, featureLevel } }: Host): boolean {
+  return (
+    featureLevel >= setupBaselineLevel &&
+    namedRecords.count(baselineKind) === 0 &&
+    namedRecords.count(appliedFilesKind) > 0
   );
+}
+
+function listsOtherRecipients({ backup }: Setup, { state }: Host): boolean {
+  if (backup?.recipients === undefined) return false;
+  return backup.recipients.toSorted().join() !== storedRecipients(state.namedRecords).toSorted().join();
 }

@@ -1,0 +1,81 @@
+/** The states of the condition `setup-file`, with their texts and remedies. */
+import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
+import { chooseAction, type FileFacts } from "./rules/versions";
+
+const name = "setup-file";
+/** How long attempts may fail for a reason that is usually temporary. */
+const patienceMs = 30_000;
+
+export const beingApplied: Condition = notChecked(name, "The setup file is being applied.");
+export const beingCompared: Condition = notChecked(
+  name,
+  "The setup file is being compared with the cluster.",
+);
+export const passwordNotRead: Condition = notChecked(
+  name,
+  "The setup file has a new passwordEnv, which is read at the next start. The rest is applied.",
+);
+
+/** Only root sees the cause, because it may name users and issuers. */
+function failure(path: string, what: string, cause: string, remedy: string): Condition {
+  const forRoot = { text: `The setup file ${path} ${what}: ${cause}.`, remedy };
+  return { ...failed(name, `The setup file ${what}.`, remedy), forRoot };
+}
+
+export function unreadable(path: string, problem: string): Condition {
+  return failure(
+    path,
+    "is missing or invalid",
+    problem,
+    "Restore or correct the file before you restart this member.",
+  );
+}
+
+export function rejected(path: string, problem: string): Condition {
+  return failure(path, "is not applied", problem, "Correct the file, and restart this member.");
+}
+
+export function changesPending(path: string, changes: string, remedy: string): Condition {
+  return failure(path, "has changes that are not applied", changes, remedy);
+}
+
+/** Without `failingForMs`, the attempts may fail for any length of time. */
+export function notAppliedYet(problem: string, failingForMs = 0): Condition {
+  const text = `The setup file is not applied yet: ${problem}.`;
+  return failingForMs < patienceMs ? notChecked(name, text) : overdue(name, text);
+}
+
+export function notInEffect(upToDateMembers: readonly string[]): Condition {
+  return warning(
+    name,
+    "Another version of the setup file is in effect.",
+    upToDateMembers.length > 0
+      ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
+      : "No member has that version. Give all members the correct file, and run keelson apply with it.",
+  );
+}
+
+export function listsRemovedAccess(access: string): Condition {
+  const text = "The setup file lists access that was removed from the cluster";
+  const remedy = "Remove it from the file too. To grant it again, run keelson apply with the file.";
+  return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.`, remedy } };
+}
+
+export const recipientsNotInEffect: Condition = warning(
+  name,
+  "The backup recipients in the setup file are not in effect, because they may be outdated.",
+  "Update the file. To use its recipients, run keelson apply with the file.",
+);
+export const notReadRecently: Condition = notChecked(
+  name,
+  "The setup file was applied, but has not been read recently.",
+);
+export const applied: Condition = verified(name, "The setup file is applied.");
+
+/** Says how to apply the pending changes. Names only members whose restart would apply them. */
+export function remedyFor(facts: FileFacts, ownName: string): string {
+  if (chooseAction(facts) !== "wait") return `Restart ${ownName}, or run keelson apply with the file.`;
+  return facts.upToDateMembers.length > 0
+    ? `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`
+    : "The file would undo a later version. Update it, or run keelson apply with it.";
+}

@@ -1,0 +1,50 @@
+import { expect, test } from "bun:test";
+import { chooseAction, chooseTrialAction, type ComparedFile, judgeComparison } from "./versions";
+
+const behind: ComparedFile = {
+  isInEffect: false,
+  isUnchanged: false,
+  upToDateMembers: ["m1"],
+  wasUpToDate: false,
+  isOutdated: false,
+  lacksAuthentication: false,
+  isOrphaned: false,
+};
+const recovered = { upToDateMembers: [] };
+const orphaned = { upToDateMembers: [], isOrphaned: true, isUnchanged: true };
+
+test.each([
+  // file, facts, action at the start, action of a comparison
+  ["the version in effect", { isInEffect: true }, "skip", "skip"],
+  [
+    "that version in an open cluster",
+    { isInEffect: true, isUnchanged: true, lacksAuthentication: true },
+    "apply",
+    "apply",
+  ],
+  ["an unchanged file", { isUnchanged: true, lacksAuthentication: true }, "skip", "skip"],
+  ["an edit of the version in effect", { wasUpToDate: true, isOutdated: true }, "apply", "apply"],
+  ["an edit of another version", { lacksAuthentication: true }, "wait", "apply"],
+  ["a new file after a recovery", recovered, "apply", "apply"],
+  ["an outdated file after a recovery", { ...recovered, isOutdated: true }, "wait", "apply"],
+  ["an unchanged file beside an orphaned version", orphaned, "skip", "apply"],
+  ["the orphaned version itself", { ...orphaned, isInEffect: true }, "skip", "skip"],
+] as const)("the action for %s", (_, change, atStart, onTrial) => {
+  const file = { ...behind, ...change };
+  expect([chooseAction(file), chooseTrialAction(file)]).toEqual([atStart, onTrial]);
+});
+
+test.each([
+  ["an edit that changes nothing", { wasUpToDate: true }, {}, "record"],
+  ["an edit with changes", { wasUpToDate: true }, { hasChanges: true }, "changes-pending"],
+  ["changes and an unread password", {}, { hasChanges: true, hasUnreadPassword: true }, "changes-pending"],
+  ["an unread password", {}, { hasUnreadPassword: true }, "password-not-read"],
+  ["a member that is behind", {}, {}, "record-if-complete"],
+  ["an outdated file that the cluster matches", { ...recovered, isOutdated: true }, {}, "record"],
+  ["an orphaned version that was undone", orphaned, {}, "record"],
+  ["an orphaned version that differs", orphaned, { hasChanges: true }, "not-in-effect"],
+] as const)("the comparison for %s", (_, file, trial, outcome) => {
+  expect(
+    judgeComparison({ ...behind, ...file }, { hasChanges: false, hasUnreadPassword: false, ...trial }),
+  ).toBe(outcome);
+});
