@@ -123,15 +123,7 @@ export class GrantedAccess {
     const shown = left.slice(0, shownMax);
     const more = left.length > shownMax ? ` and ${left.length - shownMax} more` : "";
     const keepsIssuers = state.auth.issuers.length > left.filter(({ kind }) => kind === "issuer").length;
-    // Pruning with the whole file would also delete the users and roles that were created in other ways.
-    const pruneIssuers = keepsIssuers
-      ? 'keelson apply --prune -f FILE, where FILE has only the "issuers" to keep'
-      : "echo 'issuers: []' | keelson apply --prune -f -";
-    const commands = shown.map(({ kind, name }) =>
-      kind === "issuer"
-        ? pruneIssuers
-        : `keelson ctl ${kind} delete ${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`,
-    );
+    const commands = shown.map((one) => deleteCommand(one, keepsIssuers));
     return {
       ...failed(conditionName, `${text}: ${counts.join(", ")}.`),
       // The file may have been meant only for the first start, or only for another member.
@@ -142,4 +134,13 @@ export class GrantedAccess {
       },
     };
   }
+}
+
+function deleteCommand({ kind, name }: Granted, keepsIssuers: boolean): string {
+  if (kind !== "issuer")
+    return `keelson ctl ${kind} delete ${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`;
+  // Pruning with the whole file would also delete the users and roles that were created in other ways.
+  return keepsIssuers
+    ? 'keelson apply --prune -f FILE, where FILE has only the "issuers" to keep'
+    : "echo 'issuers: []' | keelson apply --prune -f -";
 }

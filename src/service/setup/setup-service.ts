@@ -78,12 +78,10 @@ export class SetupService {
       await fill(plan);
       // Hashing takes time, during which the plan may have seen two different states.
       if (member.state.auth.revision !== plan.command.ifAuthRevision) continue;
-      if (
-        dryRun ||
-        plan.changes.length + plan.command.records.length === 0 ||
-        (await this.#write(plan, call))
-      )
-        return { changes: plan.changes, unlisted: plan.unlisted };
+      const outcome = { changes: plan.changes, unlisted: plan.unlisted };
+      const isEmpty = plan.changes.length === 0 && plan.command.records.length === 0;
+      if (dryRun || isEmpty) return outcome;
+      if (await this.#write(plan, call)) return outcome;
     }
     throw refuse("recordChanged");
   }

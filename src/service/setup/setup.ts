@@ -65,7 +65,11 @@ export function applyFileWarnings(setup: Setup): string[] {
 
 export async function planSetup(setup: Setup, plan: Plan): Promise<void> {
   for (const [name, one] of rows) if (setup[name] !== undefined) await one.plan(setup[name], plan);
-  // A rule from before a user's creation shows no difference of its own, although it starts to grant access.
+  noteExistingRules(plan);
+}
+
+/** A rule from before a user's creation shows no difference of its own, although it starts to grant access. */
+function noteExistingRules(plan: Plan): void {
   const { issuers: stored } = plan.member.state.auth;
   for (const { action, kind, name, details } of plan.changes) {
     if (action !== "create" || kind !== "user") continue;

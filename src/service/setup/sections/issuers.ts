@@ -96,22 +96,29 @@ function readIssuer(field: Field): Wanted {
     ),
   };
   for (const one of optionalNames) if (given[one] !== undefined) issuer[one] = readLine(given[one]);
-  for (const one of fileNames)
-    if (!isAbsolute(issuer[one] ?? "/"))
-      required(one).refuse("must be an absolute path, because each member reads it");
-  for (const one of fileNames) if (issuer[one] !== undefined) issuer[one] = remotePathOrHidden(issuer[one]);
-  // Otherwise, anyone who may apply a setup could have the members send any of their variables to a server.
-  if (issuer.clientSecretEnv !== undefined && !/^OIDC_\w+$/.test(issuer.clientSecretEnv))
-    required("clientSecretEnv").refuse(
-      'expected the name of an environment variable that begins with "OIDC_"',
-    );
-  if (given.clientSecretFile && given.clientSecretEnv)
-    given.clientSecretEnv.refuse('cannot be used with "clientSecretFile"; remove one');
-  if (issuer.clientId === undefined)
-    (given.clientSecretFile ?? given.clientSecretEnv ?? given.scopes)?.refuse('requires "clientId"');
+  for (const one of fileNames) if (given[one] !== undefined) issuer[one] = readPath(given[one]);
+  checkClient(given);
   if (given.scopes !== undefined) issuer.scopes = given.scopes.distinct(scopesMax, readScope, String);
   if (given.keys !== undefined) issuer.keys = readKeys(given.keys);
   return issuer;
+}
+
+function readPath(field: Field): string {
+  const path = field.text();
+  if (!isAbsolute(path)) field.refuse("must be an absolute path, because each member reads it");
+  return remotePathOrHidden(path);
+}
+
+type ClientFields = Partial<Record<"clientId" | "clientSecretFile" | "clientSecretEnv" | "scopes", Field>>;
+
+/** Checks the settings with which the console signs in at the issuer. */
+function checkClient({ clientId, clientSecretFile, clientSecretEnv, scopes }: ClientFields): void {
+  // Otherwise, anyone who may apply a setup could have the members send any of their variables to a server.
+  if (clientSecretEnv && !/^OIDC_\w+$/.test(clientSecretEnv.text()))
+    clientSecretEnv.refuse('expected the name of an environment variable that begins with "OIDC_"');
+  if (clientSecretFile && clientSecretEnv)
+    clientSecretEnv.refuse('cannot be used with "clientSecretFile"; remove one');
+  if (clientId === undefined) (clientSecretFile ?? clientSecretEnv ?? scopes)?.refuse('requires "clientId"');
 }
 
 function readLine(field: Field): string {
@@ -191,15 +198,14 @@ function issuerOf(
 ): Issuer {
   const kept = new Map(before?.rules.map((rule) => [ruleText(rule), rule]));
   const added = new Set(command.users.map(({ name }) => Buffer.from(name).toString()));
+  const remains = (user: string): boolean =>
+    member.state.auth.user(user) !== undefined && !command.deletedUsers.includes(user);
+  const willExist = (user: string): boolean => added.has(user) || remains(user);
   return create(IssuerSchema, {
     ...settings,
     scopes: scopes === undefined ? [] : [...new Set(["openid", ...scopes])],
     rules: rules.map(({ user, ...match }) => {
-      if (
-        !added.has(user) &&
-        !absentUsers.has(user) &&
-        (member.state.auth.user(user) === undefined || command.deletedUsers.includes(user))
-      )
+      if (!willExist(user) && !absentUsers.has(user))
         throw new BadSetup(
           `issuer "${settings.name}": user ${JSON.stringify(user)} does not exist; add it to "users"`,
         );

@@ -55,7 +55,8 @@ export const roles = section({
         [];
       if (name === rootName && permissions.length > 0)
         field.refuse('the role "root" always has all permissions; remove "permissions"');
-      if ((total += permissions.length) > permissionsMax)
+      total += permissions.length;
+      if (total > permissionsMax)
         field.refuse(`the roles have more than ${permissionsMax} permissions in total; split the file`);
       defined.roles.add(name);
       return { name, permissions };
@@ -85,8 +86,9 @@ function readPermission(field: Field): Wanted {
   const expected = "read, write or readwrite";
   const word = access?.text().toLowerCase() ?? field.refuse(`missing field "access"; set it to ${expected}`);
   const type = accesses.find((one) => one === word) ?? access!.refuse(`expected ${expected}`);
-  if ([prefix, key, from].filter(Boolean).length !== 1 || (from === undefined) !== (to === undefined))
-    field.refuse('set exactly one of "prefix", "key", or "from" with "to"');
+  const hasOneStart = [prefix, key, from].filter(Boolean).length === 1;
+  const hasHalfRange = (from === undefined) !== (to === undefined);
+  if (!hasOneStart || hasHalfRange) field.refuse('set exactly one of "prefix", "key", or "from" with "to"');
   if (prefix !== undefined) return { prefix: readKey(prefix), access: type };
   if (key !== undefined)
     return {
@@ -103,21 +105,19 @@ function readKey(field: Field): string {
   return Buffer.byteLength(text) <= keyBytesMax ? text : field.refuse(`is longer than ${keyBytesMax} bytes`);
 }
 
-export function permissionOf({ prefix, key, from, to, access }: Wanted): Permission {
-  const first = Buffer.from(prefix ?? key ?? from ?? "");
-  const rangeEnd =
-    prefix !== undefined
-      ? prefixRangeEnd(first)
-      : key !== undefined
-        ? emptyBytes
-        : to
-          ? Buffer.from(to)
-          : zero;
+export function permissionOf(wanted: Wanted): Permission {
+  const first = Buffer.from(wanted.prefix ?? wanted.key ?? wanted.from ?? "");
   return create(PermissionSchema, {
-    permType: types[access],
+    permType: types[wanted.access],
     key: first.length === 0 ? zero : first,
-    rangeEnd,
+    rangeEnd: rangeEndOf(wanted, first),
   });
+}
+
+function rangeEndOf({ prefix, key, to }: Wanted, first: Uint8Array): Uint8Array {
+  if (prefix !== undefined) return prefixRangeEnd(first);
+  if (key !== undefined) return emptyBytes;
+  return to ? Buffer.from(to) : zero;
 }
 
 const accessOf = ({ permType }: Permission) => accesses.find((access) => types[access] === permType);

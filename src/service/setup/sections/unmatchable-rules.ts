@@ -52,20 +52,28 @@ function textFlaw(what: string, text = ""): string | undefined {
     : undefined;
 }
 
-function ruleFlaw({ url, groupsClaim }: Wanted, claim: string, value: string): string | undefined {
-  if (claim === "group") {
-    if (groupsClaim?.startsWith("$.")) return '"groupsClaim" is not a JSONPath; remove "$."';
-    if (groupsClaim !== undefined) return textFlaw('"groupsClaim"', groupsClaim);
-    if (url === googleUrl) return `Google's tokens have no groups; use "email"`;
-    return /^system:serviceaccounts(?::|$)/.test(value)
-      ? 'service account tokens have no groups; use "subject"'
-      : undefined;
-  }
+function ruleFlaw(issuer: Wanted, claim: string, value: string): string | undefined {
+  if (claim === "group") return groupFlaw(issuer, value);
   if (value.length > claimCharactersMax) return `it is longer than ${claimCharactersMax} characters`;
-  if (claim === "email")
-    return /^[^\s@<>,;:]+@[^\s@<>,;]+$/.test(value)
-      ? undefined
-      : "it is not a single, complete address; add a rule for each address, or use a group";
+  return claim === "email" ? emailFlaw(value) : subjectFlaw(issuer, value);
+}
+
+function groupFlaw({ url, groupsClaim }: Wanted, value: string): string | undefined {
+  if (groupsClaim?.startsWith("$.")) return '"groupsClaim" is not a JSONPath; remove "$."';
+  if (groupsClaim !== undefined) return textFlaw('"groupsClaim"', groupsClaim);
+  if (url === googleUrl) return `Google's tokens have no groups; use "email"`;
+  return /^system:serviceaccounts(?::|$)/.test(value)
+    ? 'service account tokens have no groups; use "subject"'
+    : undefined;
+}
+
+function emailFlaw(value: string): string | undefined {
+  return /^[^\s@<>,;:]+@[^\s@<>,;]+$/.test(value)
+    ? undefined
+    : "it is not a single, complete address; add a rule for each address, or use a group";
+}
+
+function subjectFlaw({ url }: Wanted, value: string): string | undefined {
   if (url === googleUrl && value.includes("@")) return `Google's subjects are not addresses; use "email"`;
   return value.startsWith("system:serviceaccount") &&
     !/^system:serviceaccount:[a-z\d-]+:[a-z\d.-]+$/.test(value)

@@ -53,37 +53,46 @@ function readUser(field: Field, { passwords, defined }: ReadContext): Wanted {
     password: 'passwords are not stored in this file; use "passwordFile" or "passwordEnv"',
   });
   const name = given.name?.name() ?? field.refuse('missing field "name"');
-  const readRole = (item: Field): string => {
-    const role = item.name();
-    if (role === rootName || defined.roles.has(role)) return role;
-    const nearest = nearestName(role, [rootName, ...defined.roles]);
-    return item.refuse(
-      `role "${role}" is not defined; add it to "roles"${nearest === undefined ? "" : `, or did you mean "${nearest}"?`}`,
-    );
-  };
-  const listed = given.roles?.distinct(rolesOfUserMax, readRole, (role) => role) ?? [];
+  const listed =
+    given.roles?.distinct(
+      rolesOfUserMax,
+      (item) => readRole(item, defined.roles),
+      (role) => role,
+    ) ?? [];
   const roles = inByteOrder(new Set(name === rootName ? [rootName, ...listed] : listed));
   defined.users.add(name);
 
   const noPassword = given.noPassword?.boolean() === true;
-  const [source, other] = sources.flatMap((one) => given[one] ?? []);
-  if (other !== undefined || noPassword === (source !== undefined))
+  const givenSources = sources.flatMap((one) => given[one] ?? []);
+  const expectedCount = noPassword ? 0 : 1;
+  if (givenSources.length !== expectedCount)
     field.refuse(
       `user "${name}" requires exactly one of ${sources.map((one) => `"${one}"`).join(", ")} and "noPassword: true"`,
     );
+  const [source] = givenSources;
   if (source === undefined) return { name, noPassword, roles };
-  const password =
-    passwords === undefined
-      ? source.text()
-      : source === given.passwordFile
-        ? passwords.fromFile(source)
-        : passwords.fromVariable(source);
+  let password: string;
+  if (passwords === undefined) password = source.text();
+  else if (source === given.passwordFile) password = passwords.fromFile(source);
+  else password = passwords.fromVariable(source);
+  checkPassword(password, source);
+  return { name, password, roles };
+}
+
+function readRole(field: Field, defined: ReadonlySet<string>): string {
+  const role = field.name();
+  if (role === rootName || defined.has(role)) return role;
+  const nearest = nearestName(role, [rootName, ...defined]);
+  const suggestion = nearest === undefined ? "" : `, or did you mean "${nearest}"?`;
+  return field.refuse(`role "${role}" is not defined; add it to "roles"${suggestion}`);
+}
+
+function checkPassword(password: string, source: Field): void {
   if (password === "") source.refuse('the password is empty; set one, or use "noPassword: true"');
   if (Buffer.byteLength(password) > passwordBytesMax)
     source.refuse(
       `the password is longer than ${passwordBytesMax} bytes, the limit of bcrypt; use a shorter one`,
     );
-  return { name, password, roles };
 }
 
 /** The role root works without being stored, but etcdctl fails to show a user whose role does not exist. */
@@ -97,26 +106,37 @@ function planRootRole(wanted: readonly Wanted[], plan: Plan): void {
 
 async function planUser({ name, password, roles = [] }: Wanted, plan: Plan): Promise<void> {
   const before = plan.member.state.auth.user(name);
-  const hadNoPassword = before?.options?.noPassword === true;
   const keepsPassword =
     before !== undefined && (plan.keptPasswords.has(name) || (await hasPassword(before, password, plan)));
-  const noPassword = keepsPassword ? hadNoPassword : password === undefined;
-  const details: Detail[] = setDetails("role", before?.roles ?? [], roles);
-  if (noPassword !== hadNoPassword)
-    details.unshift({ field: "noPassword", [noPassword ? "after" : "before"]: "true" });
-  if (before !== undefined && !keepsPassword && !noPassword) details.unshift({ field: "password" });
+  const details = [
+    ...(keepsPassword ? [] : passwordDetails(before, password)),
+    ...setDetails("role", before?.roles ?? [], roles),
+  ];
   if (!plan.put({ kind: "user", name }, before !== undefined, details)) return;
-  const hash = keepsPassword
-    ? before.password
-    : password === undefined
-      ? emptyBytes
-      : Buffer.from(await plan.passwords.hash(name, password));
+  const noPassword = keepsPassword ? isPasswordless(before) : password === undefined;
+  const hash = keepsPassword ? before.password : await hashOf(name, password, plan);
   plan.command.users.push(
     create(UserSchema, { name: Buffer.from(name), password: hash, roles, options: { noPassword } }),
   );
 }
 
+/** Describes a change of the password. A new user's password is not shown as a change. */
+function passwordDetails(before: User | undefined, password: string | undefined): Detail[] {
+  if (password === undefined) return [{ field: "noPassword", after: "true" }];
+  if (before === undefined) return [];
+  if (isPasswordless(before)) return [{ field: "password" }, { field: "noPassword", before: "true" }];
+  return [{ field: "password" }];
+}
+
+async function hashOf(name: string, password: string | undefined, { passwords }: Plan): Promise<Uint8Array> {
+  return password === undefined ? emptyBytes : Buffer.from(await passwords.hash(name, password));
+}
+
+function isPasswordless(user: User): boolean {
+  return user.options?.noPassword === true;
+}
+
 async function hasPassword(user: User, password: string | undefined, { passwords }: Plan): Promise<boolean> {
-  if (user.options?.noPassword === true) return password === undefined;
+  if (isPasswordless(user)) return password === undefined;
   return password !== undefined && passwords.matches(password, user.password);
 }
