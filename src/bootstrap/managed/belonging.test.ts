@@ -3,7 +3,7 @@ import { encodeJson } from "../../member/requests/peer-json";
 import { silenceMs, StrangerCheck, type Ties, tiesOfData, tiesOfEmpty } from "./belonging";
 import type { NodeIo } from "./io";
 import type { Hello } from "./messages";
-import type { Survey } from "./survey";
+import type { PeerSurvey } from "./survey";
 
 const urlOf = (host: string) => `http://${host}:2380`;
 const names = ["db-1", "db-2", "db-3"];
@@ -24,7 +24,7 @@ const movedPeer = helloOf("db-2", "2", { idleLog: { clusterId: "c", end: { index
 const lastMovedPeer = { ...movedPeer, name: "db-1", incarnation: "4" };
 const otherCluster = helloOf("test-1", "3", { cluster: { ...cluster, id: "d" } });
 
-function surveyOf(peers: string, answers: Record<string, Hello>, announcers: string[] = []): Survey {
+function surveyOf(peers: string, answers: Record<string, Hello>, announcers: string[] = []): PeerSurvey {
   return {
     discovered: peers.split(",").map(urlOf),
     announcers: announcers.map(urlOf),
@@ -64,7 +64,7 @@ function checkOf(isReached = false) {
 }
 
 /** Calls `tiesOfData` for db-3's data directory. The default host name is "new". */
-function tiesOf(survey: Survey, place: Place = {}): Ties {
+function tiesOf(survey: PeerSurvey, place: Place = {}): Ties {
   const { hostName = "new", advertised = "new", members = names, peers = "old", isSoleVoter = false } = place;
   const note = {
     volumeId: "0",
@@ -80,12 +80,12 @@ function tiesOf(survey: Survey, place: Place = {}): Ties {
 }
 
 /** Whether db-3 may start, immediately or after `silenceMs`. */
-async function starts(survey: Survey, place: Place) {
+async function starts(survey: PeerSurvey, place: Place) {
   const [check, ties] = [checkOf(place.isReached), tiesOf(survey, place)];
   return (await check(0, ties)) === undefined || (await check(silenceMs, ties)) === undefined;
 }
 
-test.each<[string, Survey, Place?]>([
+test.each<[string, PeerSurvey, Place?]>([
   ["a pod with a new address", surveyOf("new", { "db-1": running }), { hostName: "db-3" }],
   ["a renamed host", surveyOf("gone", { "db-1": running, "db-3": self }), { advertised: "db-3" }],
   ["a move that lists a member", surveyOf("db-2,new", { "db-1": running })],
@@ -120,7 +120,7 @@ test.each<[string, Survey, Place?]>([
   ["a renumbered cluster that has stored no names yet", allMoved, { members: ["", "", "db-3"] }],
 ])("%s starts", async (_, survey, place = {}) => expect(await starts(survey, place)).toBe(true));
 
-test.each<[string, Survey, Place?]>([
+test.each<[string, PeerSurvey, Place?]>([
   ["a copy beside its cluster", surveyOf("new", { "db-1": running, new: self })],
   ["a copy that is cut off from its cluster", surveyOf("new,peer", { new: self })],
   ["a copy that lists other copies", surveyOf("new,peer", { "db-1": running, peer: movedPeer })],

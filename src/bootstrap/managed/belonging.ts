@@ -6,7 +6,7 @@ import type { Waiting } from "../../member/managed/protocol";
 import { incarnationsAt } from "./call-back";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
-import type { Addressee, Survey } from "./survey";
+import type { Addressee, PeerSurvey } from "./survey";
 import type { VolumeNote } from "./volume";
 
 /** How long all stored peer URLs must be unreachable before the cluster counts as renumbered. Longer than a DNS timeout. */
@@ -92,7 +92,7 @@ type Self = Pick<NodeOptions, "name" | "hostName" | "isRenamed" | "peers" | "pee
 };
 
 /** The ties of a volume that holds or held a member. Undefined if it has not stored that member's address. */
-export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties | undefined {
+export function tiesOfData(note: VolumeNote, self: Self, survey: PeerSurvey): Ties | undefined {
   const { member } = note;
   const stored: NonNullable<VolumeNote["members"]> = note.members ?? note.founded?.founders ?? [];
   const own = stored.find(({ name }) => name === member?.name);
@@ -135,7 +135,7 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: Survey): Ties |
 }
 
 /** The ties of a volume that names no member. Undefined unless a running cluster has announced itself. */
-export function tiesOfEmpty(isRecognized: boolean, survey: Survey): Ties | undefined {
+export function tiesOfEmpty(isRecognized: boolean, survey: PeerSurvey): Ties | undefined {
   const living = answersAt(survey.announcers, survey, runsMember);
   if (living.size === 0) return undefined;
   return {
@@ -152,7 +152,7 @@ export function tiesOfEmpty(isRecognized: boolean, survey: Survey): Ties | undef
 
 const runsMember = ({ cluster }: Hello): boolean => cluster !== undefined;
 
-function answersAt(urls: readonly string[], { answers }: Survey, isWanted: (hello: Hello) => boolean) {
+function answersAt(urls: readonly string[], { answers }: PeerSurvey, isWanted: (hello: Hello) => boolean) {
   return new Map([...answers].filter(([url, hello]) => urls.includes(url) && isWanted(hello)));
 }
 
@@ -160,7 +160,7 @@ function answersAt(urls: readonly string[], { answers }: Survey, isWanted: (hell
 function listsAnyOf(
   living: ReadonlyMap<string, Hello>,
   storedUrls: readonly string[],
-  { discovered, answers }: Survey,
+  { discovered, answers }: PeerSurvey,
 ): boolean {
   const hellos = [...living.values()];
   const reported = hellos.flatMap(({ cluster }) => cluster?.voterUrls ?? []);

@@ -3,7 +3,7 @@ import { isMajority } from "../../base/domain/majority";
 import type { Waiting } from "../../member/managed/protocol";
 import type { Fork } from "../../state/managed-record";
 import type { Hello, LogEnd } from "./messages";
-import type { Survey } from "./survey";
+import type { PeerSurvey } from "./survey";
 
 /** How long a forced member waits for peers that do not answer. They may have been restarted together with it. */
 const listenMs = 10_000;
@@ -19,7 +19,7 @@ export function isNewer(one: LogEnd, other: LogEnd): boolean {
 export function forceRefusal(
   clusterId: string,
   end: LogEnd,
-  { answers }: Survey,
+  { answers }: PeerSurvey,
   own: string,
 ): Waiting | undefined {
   const refusal = (why: string): Waiting => ({
@@ -69,7 +69,11 @@ export function forceRefusal(
 }
 
 /** Undefined once no peer is expected to show its log any more. `others` excludes this process. */
-export function forceDelay(found: Survey, others: readonly Hello[], waitedMs: number): Waiting | undefined {
+export function forceDelay(
+  found: PeerSurvey,
+  others: readonly Hello[],
+  waitedMs: number,
+): Waiting | undefined {
   const starting = others.filter(({ isStarting }) => isStarting === true).map(({ name }) => name);
   const isComplete = found.problem === undefined && found.failures.size === 0 && others.length > 0;
   const mayHaveData = !isComplete || others.some(({ volume }) => volume !== "empty");

@@ -7,7 +7,7 @@ import type { Waiting } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
-import { incompleteness, type Survey } from "./survey";
+import { incompleteness, type PeerSurvey } from "./survey";
 
 const conditionName = "peers";
 /** How often the peers are asked while all of them are connected members. */
@@ -109,7 +109,7 @@ export class ForeignPeers {
     return running.some(isRival) ? namesOf(running) : [];
   }
 
-  async judge(found: Survey): Promise<void> {
+  async judge(found: PeerSurvey): Promise<void> {
     const { member } = this;
     const suspects = [...found.answers.values()].filter(
       (peer) => peer.incarnation !== this.own.incarnation && (this.#isForeign(peer) || this.#isUnknown(peer)),

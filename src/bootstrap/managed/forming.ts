@@ -6,7 +6,7 @@ import type { Waiting, WaitReason } from "../../member/managed/protocol";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { type Formation, type Founder, type Hello, isSameFormation } from "./messages";
 import { offlineSource, restoreConflict, restoredDataOf } from "./restored-data";
-import { type Contacts, incompleteness, type Survey } from "./survey";
+import { type Contacts, incompleteness, type PeerSurvey } from "./survey";
 import type { Volume } from "./volume";
 
 /**
@@ -54,7 +54,7 @@ export class Forming {
   ) {}
 
   /** Joins the founders if a peer has founded a cluster with this volume. Returns false otherwise. */
-  async follow({ answers }: Survey): Promise<boolean> {
+  async follow({ answers }: PeerSurvey): Promise<boolean> {
     const { volumeId, promise } = this.volume.note;
     for (const { founded } of answers.values()) {
       if (founded === undefined || !founded.founders.some((one) => one.volumeId === volumeId)) continue;
@@ -70,7 +70,7 @@ export class Forming {
    * Takes one step, which changes the volume's note at most once. `survey` must have begun after the previous step.
    * Resolves with undefined if the next step can follow at once.
    */
-  async advance(survey: Survey): Promise<Waiting | undefined> {
+  async advance(survey: PeerSurvey): Promise<Waiting | undefined> {
     const { volume } = this;
     const { promise, ...rest } = volume.note;
     const wanted = await this.#wanted(survey);
@@ -109,7 +109,7 @@ export class Forming {
   }
 
   /** The formation that this volume would promise now. */
-  async #wanted(survey: Survey): Promise<Formation | Waiting> {
+  async #wanted(survey: PeerSurvey): Promise<Formation | Waiting> {
     const { clock, restore } = this.io;
     const peers = peersOf(survey);
     this.#listeningSinceMs ??= clock.monotonicMs();
@@ -150,7 +150,7 @@ export class Forming {
     return { founders, restore: candidate.restore };
   }
 
-  #obstacle(survey: Survey, peers: readonly Hello[], source: string | undefined): Waiting | undefined {
+  #obstacle(survey: PeerSurvey, peers: readonly Hello[], source: string | undefined): Waiting | undefined {
     const { options } = this;
     const { size } = options;
     const namesOf = (test: (peer: Hello) => boolean) =>
@@ -218,7 +218,7 @@ export class Forming {
 }
 
 /** The processes that discovery leads to, sorted by volume id. One process may have several addresses. */
-function peersOf({ discovered, answers }: Survey): Hello[] {
+function peersOf({ discovered, answers }: PeerSurvey): Hello[] {
   const hellos = discovered.flatMap((url) => answers.get(url) ?? []);
   return [...new Map(hellos.map((hello) => [hello.incarnation, hello])).values()].sort((a, b) =>
     a.volumeId < b.volumeId ? -1 : 1,
@@ -244,13 +244,13 @@ function isBoundTo({ promise, founded }: Hello, formation: Formation): boolean {
 }
 
 /** The answer must come from the advertised URL, because the cluster will use that. */
-function hasPromised(founder: Founder, formation: Formation, { answers }: Survey): boolean {
+function hasPromised(founder: Founder, formation: Formation, { answers }: PeerSurvey): boolean {
   const hello = answers.get(founder.peerUrls[0]!);
   return hello?.volumeId === founder.volumeId && isBoundTo(hello, formation);
 }
 
 /** Whether the founder cannot found `formation` without asking this volume again. */
-function hasReleased(founder: Founder, formation: Formation, { answers }: Survey): boolean {
+function hasReleased(founder: Founder, formation: Formation, { answers }: PeerSurvey): boolean {
   const own = [...answers.values()].filter(({ volumeId }) => volumeId === founder.volumeId);
   if (own.length > 0) return !own.some((hello) => isBoundTo(hello, formation));
   // Its machine answers with another volume.

@@ -11,7 +11,7 @@ import { createLog } from "../../storage/wal/open-log";
 import { containsLog } from "./forcing";
 import { notListed } from "./forming";
 import type { NodeIo, NodeOptions } from "./io";
-import { ask, type Survey } from "./survey";
+import { ask, type PeerSurvey } from "./survey";
 import { isKept, type Volume, type VolumeNote } from "./volume";
 
 /** The leader removes the old id and adds the new one before it answers. */
@@ -45,7 +45,7 @@ export class Joining {
   ) {}
 
   /** Asks once. At least one peer of `survey` must run a member. Resolves with undefined if there is no need to wait. */
-  async advance(survey: Survey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
+  async advance(survey: PeerSurvey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
     const { options, io, volume } = this;
     const clusterId = volume.note.member?.clusterId;
     const found = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>

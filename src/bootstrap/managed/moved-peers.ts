@@ -1,12 +1,12 @@
 /** Reconnects members that have all changed their addresses. None can register its own then, because that takes a leader. */
 import { hexId, noMember } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
-import type { Survey } from "./survey";
+import type { PeerSurvey } from "./survey";
 
 type Self = MemberWith<"cluster" | "membership" | "state">;
 
 /** A peer has moved if it responds at the URL that it advertises, but not at its registered one. */
-export function findMovedPeers(member: Self, { answers }: Survey, forkId: string): void {
+export function findMovedPeers(member: Self, { answers }: PeerSurvey, forkId: string): void {
   for (const { ID, peerURLs } of member.state.cluster.members()) {
     const found = [...answers].filter(
       ([, { memberId, cluster }]) =>

@@ -39,7 +39,7 @@ import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import { removalClaims, removed, supervise } from "./supervision";
-import { announceMs, Contacts, incompleteness, type Survey } from "./survey";
+import { announceMs, Contacts, incompleteness, type PeerSurvey } from "./survey";
 import { newVolumeId, Volume, type VolumeNote } from "./volume";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
@@ -474,11 +474,11 @@ export class ManagedNode {
     return this.#waiting?.cause === "unlisted-cluster" ? silenceMs : startCheckMs;
   }
 
-  #othersIn({ answers }: Survey): Hello[] {
+  #othersIn({ answers }: PeerSurvey): Hello[] {
     return [...answers.values()].filter(({ incarnation }) => incarnation !== this.#incarnation);
   }
 
-  async #strangerObstacle(found: Survey): Promise<Waiting | undefined> {
+  async #strangerObstacle(found: PeerSurvey): Promise<Waiting | undefined> {
     const { note } = this.#volume;
     const ties =
       note.member === undefined
@@ -564,7 +564,7 @@ export class ManagedNode {
     );
   }
 
-  #shouldReturnToVote({ answers }: Survey): boolean {
+  #shouldReturnToVote({ answers }: PeerSurvey): boolean {
     if (this.#sawLeaderAtMs === undefined) return false;
     const nowMs = this.#io.clock.monotonicMs();
     if ([...answers.values()].some(({ cluster }) => cluster?.isLeader)) this.#sawLeaderAtMs = nowMs;
@@ -648,7 +648,7 @@ export class ManagedNode {
   }
 }
 
-function hasRunningMember({ answers }: Survey): boolean {
+function hasRunningMember({ answers }: PeerSurvey): boolean {
   return [...answers.values()].some(({ cluster }) => cluster !== undefined);
 }
 

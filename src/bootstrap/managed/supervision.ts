@@ -10,7 +10,7 @@ import { ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Hello } from "./messages";
 import { findMovedPeers, registerMovedPeers } from "./moved-peers";
-import { announceMs, type Contacts, type Survey } from "./survey";
+import { announceMs, type Contacts, type PeerSurvey } from "./survey";
 import { isKept, type Volume, type VolumeNote } from "./volume";
 
 const intervalMs = 2_000;
@@ -73,7 +73,7 @@ function lacksSpace(name: string, directory: string, requiredBytes: number | und
 }
 
 /** An entry that does not respond keeps its name from `before`, so that a restart does not make a member seem unlisted. */
-function listedPeersOf({ discovered, answers }: Survey, clusterId: string, before: ListedPeer[] = []) {
+function listedPeersOf({ discovered, answers }: PeerSurvey, clusterId: string, before: ListedPeer[] = []) {
   return discovered.map((url): ListedPeer => {
     const hello = answers.get(url);
     if (hello?.cluster?.id === clusterId) return { url, name: hello.name };
@@ -142,7 +142,7 @@ export async function supervise(
       ended.resolve(removed);
   }
 
-  async function askPeers(): Promise<Survey> {
+  async function askPeers(): Promise<PeerSurvey> {
     const found = await contacts.survey(intervalMs, hexId(member.id));
     if (options.settleMs === 0 && found.problem === undefined)
       listedPeers = listedPeersOf(found, hexId(member.clusterId), listedPeers);
@@ -182,7 +182,7 @@ export async function supervise(
   }
 
   /** A restore without flags registers `localhost`, at which joining members would not find this one. */
-  async function registerAddress({ answers }: Survey): Promise<void> {
+  async function registerAddress({ answers }: PeerSurvey): Promise<void> {
     if (isOver || member.stopping || !peers.isAlone) return;
     const known = member.state.cluster.members().find(({ ID }) => ID === member.id)!.peerURLs;
     const given = options.peerUrls;
@@ -198,7 +198,7 @@ export async function supervise(
   let rivalRounds = 0;
 
   /** Stops the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
-  async function yieldsToRivals(found: Survey, rounds: number): Promise<boolean> {
+  async function yieldsToRivals(found: PeerSurvey, rounds: number): Promise<boolean> {
     if (isOver || member.stopping) return false;
     await peers.judge(found);
     const { rivals } = peers;
@@ -209,7 +209,7 @@ export async function supervise(
   }
 
   /** A member that was removed or rolled back may have no connection over which it could learn that. */
-  async function lookForCluster({ answers }: Survey): Promise<void> {
+  async function lookForCluster({ answers }: PeerSurvey): Promise<void> {
     const clusters = [...answers].flatMap(([url, { volumeId, memberId, cluster }]) =>
       cluster ? [{ url, volumeId, memberId, ...cluster }] : [],
     );

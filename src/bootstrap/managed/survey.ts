@@ -17,7 +17,8 @@ export const announceMs = 500;
 /** An announcement to a machine that was off times out before the next one is sent. */
 const listenMs = 3 * announceMs;
 
-export interface Survey {
+/** The result of asking every known peer once what its volume holds. */
+export interface PeerSurvey {
   /** The result of discovery. Only these can be the founders of a new cluster. */
   readonly discovered: readonly string[];
   /** The members that have announced their cluster to this machine. */
@@ -105,7 +106,7 @@ export class Contacts {
    * Asks `--peers`, the stored members, the founders that this volume has promised, and the members that have announced
    * themselves. `timeoutMs` limits discovery, and then the requests. With `memberId`, they say what they know of that member.
    */
-  async survey(timeoutMs: number, memberId?: string, moreUrls: readonly string[] = []): Promise<Survey> {
+  async survey(timeoutMs: number, memberId?: string, moreUrls: readonly string[] = []): Promise<PeerSurvey> {
     const { name, isRenamed } = this.options;
     const { members, founded, promise, volumeId } = this.volume.note;
     // The original of a copy runs at the stored address, which --peers may not list.
@@ -125,7 +126,7 @@ export class Contacts {
   }
 
   /** Like `survey`, but also queries the voters' current peer URLs, in case this member now runs on another machine. */
-  async surveyCluster(timeoutMs: number, clusterId: string, memberId: string): Promise<Survey> {
+  async surveyCluster(timeoutMs: number, clusterId: string, memberId: string): Promise<PeerSurvey> {
     const found = await this.survey(timeoutMs, memberId);
     const unasked = [...found.answers.values()]
       .flatMap(({ cluster }) => (cluster?.id === clusterId ? cluster.voterUrls : []))
@@ -139,7 +140,7 @@ async function survey(
   timeoutMs: number,
   urls: readonly string[],
   memberId?: string,
-): Promise<Omit<Survey, "announcers">> {
+): Promise<Omit<PeerSurvey, "announcers">> {
   let discovered: readonly string[] = [];
   let problem: string | undefined;
   try {
@@ -178,7 +179,7 @@ export async function ask<Shape extends TSchema>(
 }
 
 /** Undefined if discovery worked and all peers answered. */
-export function incompleteness({ discovered, problem, failures }: Survey): Waiting | undefined {
+export function incompleteness({ discovered, problem, failures }: PeerSurvey): Waiting | undefined {
   if (problem !== undefined) return { reason: "discovery", message: `cannot resolve --peers: ${problem}` };
   if (discovered.length === 0)
     return { reason: "discovery", message: "--peers does not resolve to any address" };
