@@ -1,21 +1,28 @@
 /**
  * Decides how a member without data starts. It can bootstrap a new cluster, join after an operator's `member add`
  * (--initial-cluster-state=existing), or add itself (--join). The flags are checked against the other running members
- * first, so that a mistake is found before anything is written.
+ * first, so that a mistake is found before anything is written. `bootstrap-rules.ts` has the rules.
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import { isMajority } from "../base/domain/majority";
+import { assert } from "../base/assert";
 import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, lostHistoryFileName, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
 import type { Disk } from "../base/ports";
+import {
+  blockingFounders,
+  chooseFirstStart,
+  type FirstStart,
+  planAsAdded,
+  requireOneCluster,
+  type SameUrls,
+} from "./bootstrap-rules";
 import { addressesOf } from "./discovery";
-import { cannotMix, joinCluster, type JoinIo, listMembers } from "./join";
+import { joinCluster, type JoinIo, listMembers } from "./join";
 import { lostHistoryError } from "./lost-history";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
-import type { PeerAnswer } from "./peer-pages";
 import { withContext } from "../base/attempt";
 import { probeSpace } from "../storage/disk-full";
 import type { TakeOverOptions } from "./take-over";
@@ -81,58 +88,67 @@ export async function chooseBootstrap(
       io.report("--join has no effect because the data directory is already initialized", { dataDirectory });
     return undefined;
   }
-  const before = readJoinPlan(dataDirectory, io.disk);
-  const etcdDefaultDirectory = before === undefined && usesDefault ? `${options.name}.etcd` : undefined;
-  // Check for existing data even if there is a saved join plan (`before`). The plan file is kept after a join, so this
+  const savedPlan = readJoinPlan(dataDirectory, io.disk);
+  const etcdDefaultDirectory = savedPlan === undefined && usesDefault ? `${options.name}.etcd` : undefined;
+  // Check for existing data even if there is a saved join plan. The plan file is kept after a join, so this
   // may be an old member that was started with a wrong --wal-dir.
   refuseOtherData({ ...options, etcdDefaultDirectory }, io.disk);
-  if (before === undefined && options.bootstrapProblem !== undefined)
-    throw new BootstrapError(options.bootstrapProblem);
-  if (before === undefined && io.restore !== undefined)
-    return void (await io.restore(foundAlone(options, io)));
-  if (before !== undefined) {
-    if (joinEndpoints.length === 0 || (await stillWanted(before, options, io))) {
-      io.report("resuming an interrupted join", { memberId: hexId(before.memberId) });
-      return undefined;
-    }
-    // The saved plan has a member id that the cluster no longer lists. No member ever ran with that id, so it is safe
-    // to drop the plan and join again.
-    removeJoinPlan(dataDirectory, io.disk);
-  }
-  if (joinEndpoints.length > 0) {
-    const clusterUrls = await urlsOfOthers(options, io);
-    for (const directory of new Set([dataDirectory, walDirectory ?? dataDirectory])) {
-      requireSpace(directory, io.disk);
-    }
-    return joinCluster(
-      {
-        clusterUrls,
-        name: options.name,
-        peerUrls: options.initialAdvertisePeerUrls,
-        promote: !options.joinAsLearner,
-      },
-      io,
-    );
-  }
-  const initialCluster = (await io.findInitialCluster?.()) ?? options.initialCluster;
-  const placed = { ...options, initialCluster };
-  if (options.initialClusterState === "existing") return joinAsAdded(placed, io);
-  await awaitFounders(placed, io);
-  return undefined;
+  const start = chooseFirstStart({
+    savedPlan,
+    flagProblem: options.bootstrapProblem,
+    hasRestoreFlag: io.restore !== undefined,
+    hasJoinFlag: joinEndpoints.length > 0,
+    usesDiscovery: io.findInitialCluster !== undefined,
+    initialClusterState: options.initialClusterState,
+    initialMemberCount: options.initialCluster.length,
+  });
+  return carryOut(start, options, io);
 }
 
-/** Without managed mode, several members could not agree on one restore point. */
-function foundAlone(options: BootstrapOptions, io: BootstrapIo): Founding {
-  const { name, initialCluster, initialClusterState, joinEndpoints } = options;
-  const joins = joinEndpoints.length > 0 || initialClusterState === "existing";
-  if (joins || initialCluster.length > 1 || io.findInitialCluster !== undefined) {
-    throw new BootstrapError(
-      "--restore-from without --peers restores a single member, but the flags specify other members; use " +
-        "--peers to restore several members, or remove --restore-from to join a running cluster",
-    );
+async function carryOut(
+  start: FirstStart,
+  options: BootstrapOptions,
+  io: BootstrapIo,
+): Promise<JoinPlan | undefined> {
+  switch (start.kind) {
+    case "refuse":
+      throw new BootstrapError(start.message);
+    case "restore":
+      assert(io.restore !== undefined, "a restore is chosen only with --restore-from");
+      // The token is random, because surviving members of the old cluster must not take this one for their own.
+      await io.restore(foundCluster(options.name, options.initialCluster, randomUUID()));
+      return undefined;
+    case "resume":
+      if (await stillWanted(start.plan, options, io)) {
+        io.report("resuming an interrupted join", { memberId: hexId(start.plan.memberId) });
+        return undefined;
+      }
+      // The saved plan has a member id that the cluster no longer lists. No member ever ran with that id, so it is safe
+      // to drop the plan and join again.
+      removeJoinPlan(options.dataDirectory, io.disk);
+      return addSelf(options, io);
+    case "add-self":
+      return addSelf(options, io);
+    case "join-as-added":
+      return joinAsAdded(await withDiscoveredMembers(options, io), io);
+    case "found":
+      await awaitFounders(await withDiscoveredMembers(options, io), io);
+      return undefined;
   }
-  // Surviving members of the old cluster must not take this one for their own.
-  return foundCluster(name, initialCluster, randomUUID());
+}
+
+async function withDiscoveredMembers(options: BootstrapOptions, io: BootstrapIo): Promise<BootstrapOptions> {
+  return { ...options, initialCluster: (await io.findInitialCluster?.()) ?? options.initialCluster };
+}
+
+/** For --join: the member adds itself to the running cluster. */
+async function addSelf(options: BootstrapOptions, io: BootstrapIo): Promise<JoinPlan> {
+  const { name, dataDirectory, walDirectory, initialAdvertisePeerUrls: peerUrls } = options;
+  const clusterUrls = await urlsOfOthers(options, io);
+  for (const directory of new Set([dataDirectory, walDirectory ?? dataDirectory])) {
+    requireSpace(directory, io.disk);
+  }
+  return joinCluster({ clusterUrls, name, peerUrls, promote: !options.joinAsLearner }, io);
 }
 
 /**
@@ -217,7 +233,7 @@ export async function warnOfOtherCluster(
   );
 }
 
-/** Whether the cluster still lists the member id in the saved join plan. Also true if no --join URL answers. */
+/** Whether the cluster still lists the member id in the saved join plan. Also true without --join, or if no URL answers. */
 async function stillWanted(
   plan: JoinPlan,
   { joinEndpoints }: BootstrapOptions,
@@ -248,95 +264,13 @@ async function joinAsAdded(options: BootstrapOptions, io: BootstrapIo): Promise<
     );
   }
   const answers = await io.askPeers(others, existingTimeoutMs);
-  const [answer] = answers;
-  if (answer === undefined) {
-    throw new Error(
-      `--initial-cluster-state is "existing", but no member responds at ${others.join(", ")}; check ` +
-        "these URLs and that the cluster is running",
-    );
-  }
-  const etcd = answers.find(({ isEtcd }) => isEtcd);
-  if (etcd !== undefined) throw new Error(cannotMix(etcd.peerUrl));
-  const stranger = answers.find(({ clusterId }) => clusterId !== answer.clusterId);
-  if (stranger !== undefined) {
-    throw new Error(
-      `--initial-cluster mixes two clusters: ${answer.peerUrl} belongs to ${hexId(answer.clusterId)}, ` +
-        `${stranger.peerUrl} to ${hexId(stranger.clusterId)}`,
-    );
-  }
+  requireOneCluster(answers, others);
   const isSame = await comparisonOf(
     [...options.initialCluster, ...answers.flatMap(({ members }) => members)],
     io,
   );
-  let refusal: unknown;
-  for (const each of answers) {
-    try {
-      return planFrom(each, answers, self, options, isSame);
-    } catch (error) {
-      // A lagging peer may not list this member yet, so try the next peer's answer.
-      refusal ??= error;
-    }
-  }
-  throw refusal;
+  return planAsAdded(answers, self, options, isSame);
 }
-
-/**
- * Makes the plan from the member list of one running member. Throws when the list does not match the flags.
- */
-function planFrom(
-  answer: PeerAnswer,
-  answers: readonly PeerAnswer[],
-  self: InitialMember,
-  { name, initialCluster, dataDirectory }: BootstrapOptions,
-  isSame: SameUrls,
-): JoinPlan {
-  refuseDifferentMembers(initialCluster, answer, isSame);
-  const own = answer.members.find(({ peerUrls }) => isSame(peerUrls, self.peerUrls))!;
-  const id = hexId(own.id);
-  const started = answers
-    .flatMap(({ members }) => members)
-    .find((member) => member.id === own.id && member.clientUrls.length > 0);
-  if (started !== undefined) {
-    throw new Error(
-      `member ${id} (${JSON.stringify(started.name)}) has been started before, but ${dataDirectory} ` +
-        "contains no data; start it with its original --data-dir, or remove it (keelson ctl member remove " +
-        `${id}) and add it again`,
-    );
-  }
-  return {
-    clusterId: answer.clusterId,
-    memberId: own.id,
-    name,
-    promote: false,
-    members: answer.members.filter((member) => member !== own),
-  };
-}
-
-/** Throws unless --initial-cluster and `answer` list the same members. Like etcd, compares their peer URLs. */
-function refuseDifferentMembers(
-  initialCluster: readonly InitialMember[],
-  answer: PeerAnswer,
-  isSame: SameUrls,
-): void {
-  const told = `the cluster's members at ${answer.peerUrl} are ${answer.members
-    .map(({ id, name, peerUrls }) => `${name === "" ? hexId(id) : name}=${peerUrls.join(",")}`)
-    .join(",")}`;
-  for (const { peerUrls } of answer.members) {
-    if (!initialCluster.some((entry) => isSame(entry.peerUrls, peerUrls))) {
-      throw new Error(`--initial-cluster has no member at ${peerUrls.join(", ")}; ${told}`);
-    }
-  }
-  for (const { name, peerUrls } of initialCluster) {
-    if (!answer.members.some((member) => isSame(member.peerUrls, peerUrls))) {
-      throw new Error(
-        `--initial-cluster lists ${name} at ${peerUrls.join(", ")}, which is not a member of the running ` +
-          `cluster (add it first: keelson ctl member add ${name} --peer-urls=${peerUrls.join(",")}); ${told}`,
-      );
-    }
-  }
-}
-
-type SameUrls = (some: readonly string[], others: readonly string[]) => boolean;
 
 /**
  * Returns a function that tells whether two lists of URLs are equivalent. As in etcd, two URLs match if they resolve to
@@ -356,45 +290,19 @@ async function comparisonOf(
     some.every((url) => leadsToOneOf(url, others)) && others.every((url) => leadsToOneOf(url, some));
 }
 
-/**
- * Asks the other initial members before this member bootstraps (--initial-cluster-state=new). Throws if one of them
- * reports that this member was removed or has run before.
- * If at least half of the initial members belong to another cluster, this function waits until that changes. The cause
- * may be wrong flags, or an old cluster that is being replaced machine by machine.
- */
+/** For --initial-cluster-state=new: asks the other initial members until this member may bootstrap. */
 async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promise<void> {
-  const { name, initialCluster, initialClusterToken, dataDirectory } = options;
+  const { name, initialCluster, initialClusterToken } = options;
   const others = initialCluster.filter((member) => member.name !== name);
   if (others.length === 0) return;
   const { identity } = foundCluster(name, initialCluster, initialClusterToken);
-  const id = hexId(identity.memberId);
   for (;;) {
     const answers = await io.askPeers(
       others.flatMap(({ peerUrls }) => peerUrls),
       newTimeoutMs,
     );
-    // An etcd cluster started with the same flags has the same cluster id, so `isEtcd` is checked too.
-    const foreign = answers.filter(({ clusterId, isEtcd }) => isEtcd || clusterId !== identity.clusterId);
-    for (const { peerUrl, members } of answers) {
-      if (foreign.some((answer) => answer.peerUrl === peerUrl)) continue;
-      const own = members.find((member) => member.id === identity.memberId);
-      if (own === undefined) {
-        throw new Error(
-          `member ${id} has been removed from the cluster at ${peerUrl}, and its ID cannot be reused; use ` +
-            "--join to add it again",
-        );
-      }
-      if (own.clientUrls.length > 0) {
-        throw new Error(
-          `member ${id} has already been bootstrapped, but ${dataDirectory} contains no data; start it with ` +
-            `its original --data-dir, or remove it (keelson ctl member remove ${id}) and start it with --join`,
-        );
-      }
-    }
-    const elsewhere = others.filter(({ peerUrls }) =>
-      foreign.some(({ peerUrl }) => peerUrls.includes(peerUrl)),
-    );
-    if (isMajority(initialCluster.length - elsewhere.length, initialCluster.length)) return;
+    const foreign = blockingFounders(answers, identity, options);
+    if (foreign.length === 0) return;
     io.waiting(
       "waiting for the other initial members, which belong to a different cluster; --initial-cluster and " +
         "--initial-cluster-token must be the same on all members. To add a member to a running cluster, " +

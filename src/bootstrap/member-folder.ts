@@ -38,23 +38,34 @@ const unchangeableCodes = new Set(["EROFS", "EACCES", "EPERM", "EBUSY", "ENOSPC"
  * files that were taken over, or belong to an unrelated etcd. Throws in all other cases.
  */
 export function isReplacement(from: string, options: TakeOverOptions, disk: Disk): boolean {
-  const { dataDirectory, walDirectory } = options;
+  const { dataDirectory } = options;
   const member = resolve(from, "member");
   const note = readTakenNote(dataDirectory);
   const wasTaken = note?.member === member;
   if (!wasTaken && isBlank(member, disk)) return false;
   const isUnchanged = wasTaken && !isRetired(dataDirectory, disk) && !hasChangedSince(note);
   if (isUnchanged && !isNewerThan(note)) return false;
-  const isRestored = isFreshlyRestored(from, options);
-  if (!isRestored && (isUnchanged || (!wasTaken && from !== dataDirectory))) return false;
-  // Earlier releases ignored a restored folder and wrote no fence. So without one, the folder may be long outdated.
-  if (isRestored && from === dataDirectory && isFenced(dataDirectory)) return true;
+  const isInDataDirectory = from === dataDirectory;
+  if (isFreshlyRestored(from, options)) {
+    // Earlier releases ignored a restored folder and wrote no fence. So without one, the folder may be long outdated.
+    if (isInDataDirectory && isFenced(dataDirectory)) return true;
+  } else {
+    const isUnrelated = !wasTaken && !isInDataDirectory;
+    if (isUnchanged || isUnrelated) return false;
+  }
+  throw conflictingDataError(from, wasTaken, options, disk);
+}
+
+/** Asks the operator to choose between etcd's data in `from` and the member's own. */
+function conflictingDataError(from: string, wasTaken: boolean, options: TakeOverOptions, disk: Disk): Error {
+  const { dataDirectory, walDirectory } = options;
+  const member = resolve(from, "member");
   const problem = wasTaken
     ? `${member} has changed since Keelson migrated it: etcd has run on it, or a backup was restored there`
     : `${member} contains etcd data, but ${dataDirectory} also contains Keelson data`;
   const log = walDirectory === undefined ? join(dataDirectory, "log") : `Keelson's log in ${walDirectory}`;
   const needsMarker = from === dataDirectory && isRetired(dataDirectory, disk);
-  throw new Error(
+  return new Error(
     `${problem}. To keep Keelson's data, move ${member} away${needsMarker ? ` and run: touch ${member}` : ""}. ` +
       `To use etcd's data instead, move ${join(dataDirectory, "state-*")} and ${log} away`,
   );

@@ -50,23 +50,35 @@ async function askPeer(
   const named = isSocket ? tls : { ...tls, serverName: withoutBrackets(new URL(peerUrl).hostname) };
   for (const url of await Promise.race([addressUrls(peerUrl), expired])) {
     try {
-      const answer = await fetchMember(url, "/members", init, named);
-      if (answer.status !== 200) continue;
-      const clusterId = answer.headers.get("x-etcd-cluster-id");
-      const body = await answer.text();
-      if (clusterId === null || !/^[0-9a-f]{1,16}$/.test(clusterId) || body.length > answerBytesMax) continue;
-      const members = readMembers(body);
-      const isEtcd = await hasLeasePage(url, init, named);
-      const end = /^(\d+)-(\d+)$/.exec(answer.headers.get("keelson-log-end") ?? "");
-      const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
-      let from = answer.headers.get("keelson-member") ?? undefined;
-      if (needsId) from ??= await idInRefusal(url, init, named);
-      return { peerUrl, from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log };
+      const answer = await askAddress(url, init, named, needsId);
+      if (answer !== undefined) return { peerUrl, ...answer };
     } catch {
       // Nothing answers at this address, or the server there is not a cluster member.
     }
   }
   return undefined;
+}
+
+/** Asks one address of a peer. Returns undefined or rejects unless a cluster member answers there. */
+async function askAddress(
+  url: string,
+  init: RequestInit,
+  tls: ClientTls,
+  needsId: boolean,
+): Promise<Omit<PeerAnswer, "peerUrl"> | undefined> {
+  const answer = await fetchMember(url, "/members", init, tls);
+  if (answer.status !== 200) return undefined;
+  const clusterId = answer.headers.get("x-etcd-cluster-id");
+  const body = await answer.text();
+  if (clusterId === null || !/^[0-9a-f]{1,16}$/.test(clusterId) || body.length > answerBytesMax)
+    return undefined;
+  const members = readMembers(body);
+  const isEtcd = await hasLeasePage(url, init, tls);
+  const end = /^(\d+)-(\d+)$/.exec(answer.headers.get("keelson-log-end") ?? "");
+  const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
+  let from = answer.headers.get("keelson-member") ?? undefined;
+  if (needsId) from ??= await idInRefusal(url, init, tls);
+  return { from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log };
 }
 
 /** An older member states its id only in a handshake. It refuses this empty one, and logs a warning. */
