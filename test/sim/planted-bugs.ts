@@ -773,18 +773,18 @@ export const plantedBugs: readonly PlantedBug[] = [
     managed: true,
     patches: [
       {
-        file: "src/bootstrap/managed/forming.ts",
+        file: "src/bootstrap/managed/forming-rules.ts",
         find: "if (incomplete !== undefined) return withStaleList(incomplete);",
         replace: "",
       },
       {
-        file: "src/bootstrap/managed/forming.ts",
+        file: "src/bootstrap/managed/forming-rules.ts",
         find: "if (peers.length !== size) {",
         replace: "if (peers.length <= size / 2) {",
       },
       // The smaller clusters that this forms must not be what fails the run.
       {
-        file: "src/bootstrap/managed/node.ts",
+        file: "src/bootstrap/managed/start-rules.ts",
         find: "size: hadData ? size : founded.founders.length,",
         replace: "size,",
       },
@@ -901,7 +901,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     seed: 516,
     managed: true,
     patches: [
-      { file: "src/bootstrap/managed/supervision.ts", find: " || !isVoter", replace: "" },
+      { file: "src/bootstrap/managed/supervision-rules.ts", find: "isVoter && ", replace: "" },
       {
         file: "src/member/managed/controller.ts",
         find: "votersOf(this.#facts()).find(",
@@ -947,7 +947,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     managed: true,
     patches: [
       {
-        file: "src/bootstrap/managed/supervision.ts",
+        file: "src/bootstrap/managed/announcer.ts",
         find: "[...absent, ...former.map((one) => ({ ...one, isFormer: true }))]",
         replace: "absent",
       },

@@ -97,8 +97,6 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: PeerSurvey): Ti
   const stored: NonNullable<VolumeNote["members"]> = note.members ?? note.founded?.founders ?? [];
   const own = stored.find(({ name }) => name === member?.name);
   if (member === undefined || own === undefined) return undefined;
-  const isOnOwnHost = member.hostName === undefined ? !self.isRenamed : member.hostName === self.hostName;
-  const keepsNames = isOnOwnHost && self.name === member.name;
   // A clone may keep the host name and resolve it locally, so a changed `--peers` can be the only difference.
   const keepsPeers = member.peers === undefined || member.peers === self.peers;
   // Neither test is enough alone: a copy may keep the original's flags, or resolve its name in a copied /etc/hosts.
@@ -123,7 +121,7 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: PeerSurvey): Ti
   const listedNames = new Set(listed.map(({ name }) => name).filter((name) => name !== member.name));
   return {
     dataOf: { name: member.name, peerUrl: ownUrl },
-    isRecognized: keepsPeers && (keepsNames || keepsAddress),
+    isRecognized: keepsPeers && (keepsNames(member, self) || keepsAddress),
     listsMember: listsMovedMember || listsAnyOf(living, storedUrls, { ...survey, discovered }),
     livesAt: [...living.keys()],
     isSoleVoter: voters.length === 0,
@@ -132,6 +130,12 @@ export function tiesOfData(note: VolumeNote, self: Self, survey: PeerSurvey): Ti
       listedNames.size >= voters.length ? [] : voters.filter(({ name }) => !listedNames.has(name)),
     problem: survey.problem,
   };
+}
+
+/** Whether the process has the member name and the host name with which the member last started. */
+function keepsNames(member: NonNullable<VolumeNote["member"]>, self: Self): boolean {
+  const isOnOwnHost = member.hostName === undefined ? !self.isRenamed : member.hostName === self.hostName;
+  return isOnOwnHost && self.name === member.name;
 }
 
 /** The ties of a volume that names no member. Undefined unless a running cluster has announced itself. */

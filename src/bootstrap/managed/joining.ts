@@ -1,4 +1,4 @@
-/** How a volume without usable data asks a running cluster to admit it. */
+/** How a volume without usable data asks a running cluster to admit it. `joining-rules.ts` has the decisions. */
 import { messageOf } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import { printable } from "../../member/managed/admission";
@@ -8,9 +8,14 @@ import { freeSpace } from "../../member/managed/repair-space";
 import { writeJoinPlan, type JoinPlan } from "../../member/membership/join-plan";
 import type { Fork } from "../../state/managed-record";
 import { createLog } from "../../storage/wal/open-log";
-import { containsLog } from "./forcing";
-import { notListed } from "./forming";
 import type { NodeIo, NodeOptions } from "./io";
+import {
+  chooseCluster,
+  compareForks,
+  forkReliability,
+  mustKeepOldData,
+  type OldDataFacts,
+} from "./joining-rules";
 import { ask, type PeerSurvey } from "./survey";
 import { isKept, type Volume, type VolumeNote } from "./volume";
 
@@ -48,68 +53,12 @@ export class Joining {
   async advance(survey: PeerSurvey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
     const { options, io, volume } = this;
     const clusterId = volume.note.member?.clusterId;
-    const found = [...survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
-      cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
-    );
-    // For an empty volume, `--peers` overrides announcements, so that a removed machine can join another cluster.
-    const listed = found.filter(({ url }) => survey.discovered.includes(url)).map(({ id }) => id);
-    const running = found.filter(
-      ({ id }) => clusterId !== undefined || listed.length === 0 || listed.includes(id),
-    );
-    const wanted = running.filter(({ id }) => id === (clusterId ?? running[0]!.id));
-    const clusters = running.map(({ url, id }) => `${id} at ${url}`).join(", ");
-    if (wanted.length === 0) {
-      const message =
-        `the volume belongs to cluster ${clusterId}, but --peers resolves to cluster ${clusters}; fix ` +
-        `--peers, or empty ${options.dataDirectory} to join that cluster`;
-      return { reason: "other-cluster", message };
-    }
-    const leaders = wanted.filter(({ isLeader }) => isLeader);
-    if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
-      const message =
-        `a forced recovery has split the cluster, which has leaders at ${leaders.map(({ url }) => url).join(" and ")}; ` +
-        "stop the members of one side and empty their data directories";
-      return { reason: "other-cluster", message };
-    }
-    const twins = wanted.filter(({ memberId, incarnation }) =>
-      wanted.some(
-        (other) => memberId !== undefined && other.memberId === memberId && other.incarnation !== incarnation,
-      ),
-    );
-    if (twins.length > 0) {
-      const message = `${twins.map(({ url }) => url).join(" and ")} run separate clusters with the same IDs; see their status`;
-      return { reason: "other-cluster", message };
-    }
-    if (clusterId === undefined) {
-      if (wanted.length < running.length)
-        return {
-          reason: "other-cluster",
-          message: `--peers resolves to different clusters: ${clusters}; fix --peers`,
-        };
-      // A list without this member is probably that of another cluster, unless it leaves room for more.
-      const isListed = survey.discovered.some(
-        (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === this.incarnation,
-      );
-      const isClaimed = wanted.some(({ url }) => survey.announcers.includes(url));
-      if (!isListed && !isClaimed && options.hasPartialList !== true) return notListed(options);
-    }
-    const { url, voterUrls } = leaders[0] ?? wanted[io.rng.below(wanted.length)]!;
+    const peers = chooseCluster({ options, incarnation: this.incarnation, clusterId, survey });
+    if ("reason" in peers) return peers;
+    const { url, voterUrls } = peers.find(({ isLeader }) => isLeader) ?? peers[io.rng.below(peers.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
     const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
-    const { dataDirectory, walDirectory } = options;
-    const retains = volume.divergedPath();
-    const request: JoinRequest = {
-      name: options.name,
-      peerUrls: [...options.peerUrls],
-      memberId,
-      reason: printable(reason),
-      ...(volume.hasDatabase() && {
-        space: freeSpace(dataDirectory, io.disk.freeBytes(dataDirectory), walDirectory),
-      }),
-      ...(hasDiverged && { diverged: retains === undefined ? {} : { retains: printable(retains) } }),
-      ...(clusterId !== undefined && { clusterId }),
-      ...(this.#replaces !== undefined && { replaces: this.#replaces }),
-    };
+    const request = this.#requestFor(memberId, reason, hasDiverged);
     const answer = await ask(io, url, { kind: "join", request }, JoinAnswerShape, joinTimeoutMs).catch(
       (error: unknown) => ({ kind: "failed", why: printable(messageOf(error)) }) as const,
     );
@@ -141,6 +90,41 @@ export class Joining {
     }
   }
 
+  #requestFor(memberId: string, reason: string, hasDiverged: boolean): JoinRequest {
+    const { options, io, volume } = this;
+    const clusterId = volume.note.member?.clusterId;
+    const { dataDirectory, walDirectory } = options;
+    const retains = volume.divergedPath();
+    return {
+      name: options.name,
+      peerUrls: [...options.peerUrls],
+      memberId,
+      reason: printable(reason),
+      ...(volume.hasDatabase() && {
+        space: freeSpace(dataDirectory, io.disk.freeBytes(dataDirectory), walDirectory),
+      }),
+      ...(hasDiverged && { diverged: retains === undefined ? {} : { retains: printable(retains) } }),
+      ...(clusterId !== undefined && { clusterId }),
+      ...(this.#replaces !== undefined && { replaces: this.#replaces }),
+    };
+  }
+
+  /** Reads the old log only if the decision needs it, because that scans the whole log. */
+  #oldDataFacts(clusterFork: Fork | undefined, hasDiverged: boolean): OldDataFacts {
+    const { volume } = this;
+    const relation = compareForks(volume.note, clusterFork);
+    const reliability = forkReliability(volume.note, this.#replaces);
+    return {
+      hasDiverged,
+      relation,
+      reliability,
+      ownFork: volume.note.fork,
+      clusterFork,
+      logEnd: relation === "different" ? volume.readLog()?.end : undefined,
+      wasRestoredAlone: reliability === "unless-restored" && volume.readLog()?.restoredAlone !== undefined,
+    };
+  }
+
   /** Sets the old data aside, and creates the log of the new learner. */
   async #begin(plan: JoinPlan, fork: Fork | undefined, reason: string, hasDiverged: boolean): Promise<void> {
     const { dataDirectory, logSegmentBytes: segmentBytes } = this.options;
@@ -156,19 +140,11 @@ export class Joining {
       ...(volume.note.mayForceAgain === true && { mayForceAgain: true }),
       ...(volume.divergedPath() !== undefined && { divergedFolder: volume.note.divergedFolder! }),
     };
-    const { member: old, fork: own, founded, wasAdmitted, wasConverted } = volume.note;
-    // Without the old ids, the data may be that of any cluster.
-    const isSameHistory = old !== undefined && own?.id === fork?.id;
-    const keeps = !isSameHistory && (old === undefined || !containsLog(fork, own, volume.readLog()?.end));
-    // A cluster that no longer lists the old id may have another history without a fork: --force-new-cluster records
-    // none before a conversion, and clusters that were restored from one snapshot have the same ids.
-    const mayDiffer =
-      founded === undefined &&
-      this.#replaces !== old?.memberId &&
-      (!(wasAdmitted ?? wasConverted) || volume.readLog()?.restoredAlone !== undefined);
-    if (!isSameHistory) volume.keepSetAside();
+    const oldData = this.#oldDataFacts(fork, hasDiverged);
+    // Another history may also lack the writes that earlier repairs have set aside.
+    if (oldData.relation !== "same") volume.keepSetAside();
     const hasData = volume.hasLog() || volume.hasDatabase();
-    const settingAside = volume.nextSetAside(keeps || hasDiverged || mayDiffer);
+    const settingAside = volume.nextSetAside(mustKeepOldData(oldData));
     await volume.store(
       hasData ? { ...note, settingAside, ...(hasDiverged && { divergedFolder: settingAside }) } : note,
     );

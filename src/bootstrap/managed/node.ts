@@ -8,8 +8,6 @@ import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
 import { hexId, type MemberId } from "../../base/ids";
 import { forcedFileName, RemovedMemberError } from "../../member/data-directory";
-import { idOf } from "../../member/managed/facts";
-import { membersIdle } from "../../member/managed/lost-quorum";
 import {
   clusterSizeMax,
   diverged,
@@ -34,23 +32,30 @@ import { callBack, isReachedAt } from "./call-back";
 import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming, restoreFailure } from "./forming";
+import { clusterReportOf, helloOf, type ProcessFacts } from "./hello";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
 import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
-import { removalClaims, removed, supervise } from "./supervision";
-import { announceMs, Contacts, incompleteness, type PeerSurvey } from "./survey";
+import {
+  copyRefusal,
+  hasPeerForRepair,
+  isRestoringFounder,
+  judgeMembership,
+  managedOptionsOf,
+  mayHaveLogElsewhere,
+  noClusterFound,
+  stepWithoutLog,
+  stepWithUnusableData,
+  waitingToJoin,
+} from "./start-rules";
+import { Supervision } from "./supervision";
+import { removed } from "./supervision-rules";
+import { announceMs, Contacts, type PeerSurvey } from "./survey";
 import { newVolumeId, Volume, type VolumeNote } from "./volume";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
 export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClusterState">>;
-
-/** The cluster may be healthy on other machines, so the remedies for a lost quorum would start a second one. */
-const leftBehind: Waiting = {
-  reason: "removed",
-  message:
-    "this member was removed, and cannot find a current member; stop it, or list the current members in --peers",
-};
 
 const surveyTimeoutMs = 3_000;
 /** A member with data waits at most twice this long for its peers: once for DNS, once for their answers. */
@@ -220,11 +225,15 @@ export class ManagedNode {
     this.#member = member;
     const { promise, resolve: mayServe } = Promise.withResolvers<boolean>();
     this.#mayServe = promise;
-    const found = await supervise(member, this.#volume, this.#options, this.#io, {
-      incarnation: this.#incarnation,
-      contacts: this.#contacts,
-      mayServe,
-    });
+    const supervision = new Supervision(
+      member,
+      this.#options,
+      this.#io,
+      this.#volume,
+      this.#contacts,
+      this.#incarnation,
+    );
+    const found = await supervision.run(mayServe);
     this.#member = undefined;
     if (found === undefined) return undefined;
     // The fence takes precedence, because a repair for any other cause would delete the data.
@@ -254,58 +263,27 @@ export class ManagedNode {
   }
 
   #hello(member: Member | undefined, about: string | undefined): Hello {
-    const { name, isRenamed, peerUrls, size } = this.#options;
-    const { volumeId, promise, founded, member: held, retired, fork } = this.#volume.note;
-    const { restore } = this.#io;
-    const { restoredData } = this.#forming;
-    const isForeign =
-      this.#rivals !== undefined || (restoredData !== undefined && this.#waiting?.reason === "other-cluster");
-    const hello: Hello = {
+    const { note } = this.#volume;
+    const facts: ProcessFacts = {
       incarnation: this.#incarnation,
-      volumeId,
-      name,
-      ...(isRenamed === true && { isRenamed }),
-      peerUrls: [...peerUrls],
-      size,
-      volume: founded === undefined ? this.#volumeState : "used",
-      ...(this.#memberId !== undefined && { memberId: hexId(this.#memberId) }),
-      ...(restore && { restoreSource: restore.source }),
-      ...(restoredData !== undefined && { restoredData }),
-      ...(isForeign && { isForeign }),
-      ...(this.#idleLog && { idleLog: this.#idleLog }),
-      ...(this.#forceCheck && this.#waiting?.reason === "busy" && { isForcing: true }),
-      ...(promise && { promise }),
-      ...(founded && { founded }),
-      ...(held &&
-        retired?.cause === "removed" && { removed: { clusterId: held.clusterId, memberId: held.memberId } }),
+      note,
+      volumeState: this.#volumeState,
+      memberId: this.#memberId,
+      restoreSource: this.#io.restore?.source,
+      restoredData: this.#forming.restoredData,
+      idleLog: this.#idleLog,
+      hasRivals: this.#rivals !== undefined,
+      hasBegunForceCheck: this.#forceCheck !== undefined,
+      waiting: this.#waiting,
+      trouble: this.#trouble,
+      cluster: member && clusterReportOf(member, note.fork?.id ?? "", about),
     };
-    if (member === undefined)
-      return { ...hello, isStarting: hello.volume !== "empty" && !this.#waiting && !this.#trouble };
-    const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
-    const { voters } = member.state.cluster.configuration();
-    const acknowledged =
-      about === undefined || idOf(about) === member.id
-        ? undefined
-        : member.managed.acknowledgedBy(idOf(about));
-    const cluster = {
-      id: hexId(member.clusterId),
-      isLeader: member.view.isLeader,
-      isAlone: voters.length === 1 && voters[0] === member.id && member.hasData,
-      voterUrls: member.state.cluster
-        .members()
-        .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
-      logEnd: { index, term },
-      forkId: fork?.id ?? "",
-      isRemoved: about !== undefined && member.state.cluster.isRemoved(idOf(about)),
-      ...(acknowledged && { acknowledged }),
-    };
-    return { ...hello, cluster };
+    return helloOf(facts, this.#options);
   }
 
   /** Takes one step. Resolves with undefined if the next one can follow at once. */
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
-    const { dataDirectory, walDirectory } = this.#options;
     if (this.#refusal !== undefined) return this.#refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
@@ -313,41 +291,42 @@ export class ManagedNode {
     this.#volumeState = isEmpty ? "empty" : "used";
     this.#forming.restoredData ??= this.#findRestoredData();
     if (this.#forming.restoredData !== undefined) return this.#formRestored(this.#forming.restoredData);
-    const { founded, member } = volume.note;
-    const isFounding = founded !== undefined && member === undefined;
-    if (volume.hasLog() && !(isFounding && founded.restore !== undefined && !volume.hasDatabase())) {
-      const identity = volume.logIdentity();
-      if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
-      // A log that is too damaged to name its member is not adopted.
-      const trouble = this.#trouble ?? (identity === undefined ? volume.note.retired : undefined);
-      if (trouble !== undefined && this.#isForced()) {
-        const message =
-          `--force-new-cluster-on requires an intact member, but ${reasonOf(trouble)}; specify another ` +
-          "member, or remove the flag and restore a backup";
-        return { reason: "configuration", message };
-      }
-      return trouble === undefined ? this.#checkBeforeStart(identity) : this.#find(reasonOf(trouble));
-    }
-    if (this.#isForced()) {
+    const hasLog = volume.hasLog() && (!isRestoringFounder(volume.note) || volume.hasDatabase());
+    return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
+  }
+
+  async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
+    const identity = this.#volume.logIdentity();
+    if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
+    // A log that is too damaged to name its member is not adopted.
+    const trouble = this.#trouble ?? (identity === undefined ? this.#volume.note.retired : undefined);
+    if (trouble === undefined) return this.#checkBeforeStart(identity);
+    const step = stepWithUnusableData(trouble, this.#isForced());
+    return step.kind === "wait" ? step.waiting : this.#find(step.reason);
+  }
+
+  async #attemptWithoutLog(isEmpty: boolean): Promise<Waiting | undefined> {
+    const volume = this.#volume;
+    const options = this.#options;
+    const { logDirectory } = volume;
+    const step = stepWithoutLog({ note: volume.note, logDirectory, isEmpty, isForced: this.#isForced() });
+    if (step.kind === "wait") return step.waiting;
+    if (step.kind === "found") return this.#found(step.formation);
+    if (volume.hasDatabase() && mayHaveLogElsewhere(volume.note, options)) {
       const message =
-        `--force-new-cluster-on requires existing data, but there is no Raft log in ${volume.logDirectory}; ` +
-        "check that the volume is mounted, or remove the flag";
+        `${options.dataDirectory} contains a database, but its Raft log is not in ${logDirectory}; start ` +
+        `the member with its previous --wal-dir, move the log's files there, or empty the data directory. ${this.#lostLogAdvice()}`;
       return { reason: "configuration", message };
     }
-    if (isFounding) return this.#found(founded);
-    const advice = () =>
-      lostLogAdvice({ ...this.#options, walDirectory, initialAdvertisePeerUrls: this.#options.peerUrls });
-    if (volume.hasDatabase() && (member === undefined || member.walDirectory !== walDirectory)) {
-      const message =
-        `${dataDirectory} contains a database, but its Raft log is not in ${volume.logDirectory}; start ` +
-        `the member with its previous --wal-dir, move the log's files there, or empty the data directory. ${advice()}`;
-      return { reason: "configuration", message };
-    }
-    const waiting = await this.#find(isEmpty ? "its volume is empty" : "its Raft log is missing");
-    // No other member could repair it.
-    const isSole = (volume.note.members?.length ?? this.#options.size) === 1 && !this.#contacts.isClaimed;
-    if (waiting === undefined || !isSole || !volume.hasDatabase()) return waiting;
-    return { ...waiting, message: `the Raft log is missing from ${volume.logDirectory}. ${advice()}` };
+    const waiting = await this.#find(step.reason);
+    const isRepairable = hasPeerForRepair(volume.note, options, this.#contacts.isClaimed);
+    if (waiting === undefined || isRepairable || !volume.hasDatabase()) return waiting;
+    return { ...waiting, message: `the Raft log is missing from ${logDirectory}. ${this.#lostLogAdvice()}` };
+  }
+
+  #lostLogAdvice(): string {
+    const { walDirectory, peerUrls } = this.#options;
+    return lostLogAdvice({ ...this.#options, walDirectory, initialAdvertisePeerUrls: peerUrls });
   }
 
   /** Started as it is, a restore for a cluster of one would become a separate cluster on each machine. */
@@ -408,28 +387,12 @@ export class ManagedNode {
 
   /** Asks the peers what they remember of this member, before it can vote. It starts without their answers too. */
   async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
-    const { name, size, forceNewCluster } = this.#options;
+    const { name, forceNewCluster } = this.#options;
     const { rivals: _rivals, ...note } = this.#volume.note;
-    const { founded, fork } = note;
-    const hadData = founded !== undefined && restoredDataOf(founded) !== undefined;
-    // The empty peers of a restored member are not among the founders.
-    const formed = founded && {
-      size: hadData ? size : founded.founders.length,
-      isRestored: founded.restore !== undefined,
-      hadData,
-    };
-    const forcedOn = forceNewCluster === true ? name : undefined;
-    const { hasPartialList, isOutsideKubernetes, settleMs } = this.#options;
-    const managed = {
-      size,
-      hasPartialList,
-      isOutsideKubernetes,
-      usesDns: settleMs > 0,
-      formed,
-      fork,
-      forcedOn,
-    };
-    const start = { initialClusterState: "existing", managed } as const;
+    const start = {
+      initialClusterState: "existing",
+      managed: managedOptionsOf(note, this.#options),
+    } as const;
     if (identity === undefined) return start;
     const clusterId = hexId(identity.clusterId);
     if (this.#isForced()) {
@@ -437,25 +400,17 @@ export class ManagedNode {
       if (forced === undefined || "reason" in forced) return forced;
       return { ...start, managed: { ...start.managed, fork: forced } };
     }
-    const found = await this.#contacts.surveyCluster(
-      this.#startCheckTimeoutMs(),
-      clusterId,
-      hexId(identity.memberId),
-    );
+    const memberId = hexId(identity.memberId);
+    const found = await this.#contacts.surveyCluster(this.#startCheckTimeoutMs(), clusterId, memberId);
     const hellos = this.#othersIn(found);
-    this.#refusal = this.#duplicateAmong(hellos);
+    this.#refusal = copyRefusal(hellos, this.#volume.note, this.#options);
     if (this.#refusal !== undefined) return this.#refusal;
     const obstacle =
       (await this.#strangerObstacle(found)) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
-    // A peer with the id of this member has another history.
-    const clusters = hellos.flatMap(({ cluster, memberId }) =>
-      cluster?.id === clusterId && memberId !== hexId(identity.memberId) ? [cluster] : [],
-    );
-    const own = clusters.filter(({ forkId }) => forkId === (fork?.id ?? ""));
-    const isMember = own.some(({ isLeader, isRemoved }) => isLeader && !isRemoved);
-    if (!isMember && removalClaims(hellos, clusterId).some(({ forkId }) => forkId !== note.rejectedForkId)) {
+    const verdict = judgeMembership(hellos, { clusterId, memberId }, note);
+    if (verdict.kind === "removed") {
       await this.#retire(removed);
       return undefined;
     }
@@ -465,8 +420,7 @@ export class ManagedNode {
       member: memberNote(identity, { ...this.#options, name: note.member?.name ?? name }),
       ...(forceNewCluster !== true && this.#wasForced() && { mayForceAgain: true }),
     });
-    const acknowledged = own.find((cluster) => cluster.acknowledged !== undefined)?.acknowledged;
-    return { ...start, managed: { ...start.managed, acknowledged } };
+    return { ...start, managed: { ...start.managed, acknowledged: verdict.acknowledged } };
   }
 
   /** A suspected copy uses a longer timeout, so that it does not mistake a slow cluster for a renumbered one. */
@@ -487,27 +441,6 @@ export class ManagedNode {
     return ties && this.#strangerCheck.obstacle(ties);
   }
 
-  /** Two processes with one member id would evict each other, and each would seem to have lost what the other wrote. */
-  #duplicateAmong(others: readonly Hello[]): Waiting | undefined {
-    const { volumeId, member } = this.#volume.note;
-    const isAtHome = this.#options.name === member?.name && this.#options.isRenamed !== true;
-    // Of two that have not started, the one on the member's own machine goes first.
-    const precedes = ({ cluster, isStarting, isRenamed = false }: Hello) =>
-      cluster !== undefined ||
-      (isAtHome ? !isRenamed && isStarting === true : !isRenamed || isStarting === true);
-    const original = others.find(
-      (other) =>
-        other.name === member?.name &&
-        (other.volumeId === volumeId || other.memberId === member.memberId) &&
-        precedes(other),
-    );
-    if (original === undefined) return undefined;
-    const message =
-      `the data directory was copied from ${original.name}, which is running at ${original.peerUrls.join(", ")}; ` +
-      "to join the cluster, empty it and restart with a unique --name";
-    return { reason: "duplicate", message };
-  }
-
   /** Resolves with the fork if the member may be forced now. The note then has it. */
   async #force(clusterId: string): Promise<Fork | Waiting | undefined> {
     const { clock, rng, disk } = this.#io;
@@ -520,7 +453,8 @@ export class ManagedNode {
     const waitedMs = clock.monotonicMs() - sinceMs;
     const found = await this.#contacts.survey(surveyTimeoutMs);
     const others = this.#othersIn(found);
-    this.#refusal = this.#duplicateAmong(others) ?? forceRefusal(clusterId, end, found, name);
+    this.#refusal =
+      copyRefusal(others, this.#volume.note, this.#options) ?? forceRefusal(clusterId, end, found, name);
     const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
     const {
@@ -548,20 +482,15 @@ export class ManagedNode {
       this.#trouble = this.#sawLeaderAtMs = undefined;
       return undefined;
     }
-    const isRunning = hasRunningMember(found);
-    if (isEmpty && !isRunning) return this.#forming.advance(found);
-    const stranger = isRunning ? await this.#strangerObstacle(found) : undefined;
+    if (!hasRunningMember(found)) {
+      if (isEmpty) return this.#forming.advance(found);
+      return waitingToJoin(reason, noClusterFound(found, this.#trouble));
+    }
+    const stranger = await this.#strangerObstacle(found);
     if (stranger !== undefined) return stranger;
     const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
-    const waiting = isRunning
-      ? await this.#joining.advance(found, reason, hasDiverged)
-      : this.#trouble?.cause === "removed"
-        ? leftBehind
-        : (incompleteness(found) ?? membersIdle);
-    if (waiting?.reason === "removed") return waiting;
-    return (
-      waiting && { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` }
-    );
+    const waiting = await this.#joining.advance(found, reason, hasDiverged);
+    return waiting && waitingToJoin(reason, waiting);
   }
 
   #shouldReturnToVote({ answers }: PeerSurvey): boolean {
@@ -650,10 +579,6 @@ export class ManagedNode {
 
 function hasRunningMember({ answers }: PeerSurvey): boolean {
   return [...answers.values()].some(({ cluster }) => cluster !== undefined);
-}
-
-function reasonOf({ cause, reason }: Trouble): string {
-  return cause === "damaged" ? `its data is damaged: ${reason}` : reason;
 }
 
 /** Peers would reject each message of a member with other values. */

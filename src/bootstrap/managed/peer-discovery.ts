@@ -144,47 +144,61 @@ export class PeerDiscovery {
     }
   }
 
+  /** Tries the sources of this member's address in order. If none applies, the next round tries again. */
   async #findOwn(found: readonly Found[]): Promise<void> {
     const { listenPeerEndpoints } = this.options;
     const { machineName: name, storedPeerUrl } = this.managed;
-    const use = (own: Address) => this.#advertise([urlOfAddress(own)], own.host, "found");
     const hasOwnPort = (one: Found) => listenPeerEndpoints.some(({ port }) => port === one.port);
     const named = found.filter(({ host }) => firstLabel(host) === name.toLowerCase());
-    if (named.length > 0) return use(named.find(hasOwnPort) ?? named[0]!);
+    if (named.length > 0) return this.#use(named.find(hasOwnPort) ?? named[0]!);
     const candidates = found.filter(hasOwnPort);
     const places = await Promise.all(candidates.map(({ host }) => this.#placeOf(host)));
     const own = candidates.find((_, at) => places[at] === "here");
-    if (own !== undefined && own.source.kind !== "dns") return use(own);
+    if (own !== undefined && own.source.kind !== "dns") return this.#use(own);
     // A changed host name does not change an address that still leads here.
     const storedHost = hostOfUrl(storedPeerUrl ?? "");
-    const keepsPort = listenPeerEndpoints.some(({ port }) => storedPeerUrl?.endsWith(`:${port}`));
-    const keepsScheme = listenPeerEndpoints.some(
-      ({ url }) => url.split(":")[0] === storedPeerUrl?.split(":")[0],
-    );
-    if (
-      keepsPort &&
-      keepsScheme &&
-      !isLoopbackHost(storedHost) &&
-      (await this.#placeOf(storedHost)) === "here"
-    )
-      return this.#advertise([storedPeerUrl!], storedHost, "found");
-    if (own !== undefined) {
-      // Asked only now, because DNS servers cache the answer that a name does not exist.
-      const host = `${name.toLowerCase()}.${own.source.host}`;
-      const place = await this.#placeOf(host);
-      if (place === "here") return use({ ...own, host });
-      if (place === "nowhere") this.#own = "fallback";
-    } else if (isPartialList(this.managed) && listenPeerEndpoints.some(isUnspecified)) {
-      const host = await this.#hostLike(found[0]!.host);
-      if (host === undefined) this.#own = "fallback";
-      else this.#advertise(advertisedAt(host, listenPeerEndpoints), host, "found");
-    } else if (this.managed.peers.every(({ kind }) => kind === "host")) {
-      // The others knew this member by an IP address, so they may be unable to resolve its host name.
-      const hadAddress = isIP(storedHost) !== 0 && !isLoopbackHost(storedHost);
-      const address = hadAddress ? await this.#addressSeenByPeers() : undefined;
-      if (address === undefined) this.#own = "fallback";
-      else this.#advertise(advertisedAt(address, listenPeerEndpoints), address, "fallback");
-    }
+    const mayKeepStored =
+      storedPeerUrl !== undefined && this.#listensLike(storedPeerUrl) && !isLoopbackHost(storedHost);
+    if (mayKeepStored && (await this.#placeOf(storedHost)) === "here")
+      return this.#advertise([storedPeerUrl], storedHost, "found");
+    if (own !== undefined) return this.#useOwnDnsRecord(own);
+    if (isPartialList(this.managed) && listenPeerEndpoints.some(isUnspecified))
+      return this.#useHostLike(found[0]!.host);
+    if (this.managed.peers.every(({ kind }) => kind === "host")) return this.#useFallback(storedHost);
+  }
+
+  /** Whether this member listens for peers with the port and the scheme of `peerUrl`. */
+  #listensLike(peerUrl: string): boolean {
+    const { listenPeerEndpoints } = this.options;
+    const hasPort = listenPeerEndpoints.some(({ port }) => peerUrl.endsWith(`:${port}`));
+    const hasScheme = listenPeerEndpoints.some(({ url }) => url.split(":")[0] === peerUrl.split(":")[0]);
+    return hasPort && hasScheme;
+  }
+
+  #use(own: Address): void {
+    this.#advertise([urlOfAddress(own)], own.host, "found");
+  }
+
+  /** Looks up `MEMBER.NAME` only after `dns:NAME` lists this machine, because DNS servers cache that a name does not exist. */
+  async #useOwnDnsRecord(own: Found): Promise<void> {
+    const host = `${this.managed.machineName.toLowerCase()}.${own.source.host}`;
+    const place = await this.#placeOf(host);
+    if (place === "here") this.#use({ ...own, host });
+    else if (place === "nowhere") this.#own = "fallback";
+  }
+
+  async #useHostLike(peer: string): Promise<void> {
+    const host = await this.#hostLike(peer);
+    if (host === undefined) this.#own = "fallback";
+    else this.#advertise(advertisedAt(host, this.options.listenPeerEndpoints), host, "found");
+  }
+
+  async #useFallback(storedHost: string): Promise<void> {
+    // If the others knew this member by an IP address, they may be unable to resolve its host name.
+    const hadAddress = isIP(storedHost) !== 0 && !isLoopbackHost(storedHost);
+    const address = hadAddress ? await this.#addressSeenByPeers() : undefined;
+    if (address === undefined) this.#own = "fallback";
+    else this.#advertise(advertisedAt(address, this.options.listenPeerEndpoints), address, "fallback");
   }
 
   /** The members reach a new one as they reach each other: by IP address, or by a name in their domain. */

@@ -1,158 +1,247 @@
-/** What a managed process does beside its running member. */
+/** What a managed process does beside its running member. `supervision-rules.ts` has the decisions. */
 import { messageOf, succeeds } from "../../base/errors";
-import { bytesOf, written } from "../../base/text/format";
 import { hexId, noMember } from "../../base/ids";
-import { isLoopbackUrl } from "../../base/net/loopback";
-import { formerAddresses, idOf } from "../../member/managed/facts";
-import type { ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
+import { idOf } from "../../member/managed/facts";
+import type { ListedPeer, Trouble } from "../../member/managed/protocol";
 import type { MemberWith } from "../../member/member";
+import { Announcer } from "./announcer";
 import { ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
-import type { Hello } from "./messages";
 import { findMovedPeers, registerMovedPeers } from "./moved-peers";
-import { announceMs, type Contacts, type PeerSurvey } from "./survey";
+import { noticesOf } from "./notices";
+import {
+  acknowledgementsOf,
+  conversionOf,
+  credibleClaim,
+  findOtherCluster,
+  idleVoters,
+  isRepairComplete,
+  judgeRemoval,
+  listedPeersOf,
+  type RemovalClaim,
+  removalClaims,
+  removed,
+  shouldRegisterAddress,
+} from "./supervision-rules";
+import type { Contacts, PeerSurvey } from "./survey";
 import { isKept, type Volume, type VolumeNote } from "./volume";
 
 const intervalMs = 2_000;
-/** Former members are mostly gone for good. This is still within the time for which an empty volume listens. */
-const announceToFormerMs = 1_000;
 /** A serving member waits this many surveys, so that a foreign peer that has just started stops first. */
 const servingRivalRounds = 3;
 
-export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
+type SupervisedMember = MemberWith<
+  "cluster" | "conditions" | "health" | "membership" | "requests" | "state" | "storage"
+>;
 
-const otherCluster = (own: string, other: string): Waiting => ({
-  reason: "other-cluster",
-  message:
-    `this member's data belongs to cluster ${own}, but --peers resolves to cluster ${other}; fix ` +
-    "--peers, or empty the data directory to join that cluster",
-});
+/** Supervises one member from its start until it stops. */
+export class Supervision {
+  readonly #peers: ForeignPeers;
+  readonly #ended = Promise.withResolvers<Trouble | undefined>();
+  /** A round can outlast {@link run}. It must not change the volume then, because the next start uses it. */
+  #isOver = false;
+  #cancelRound = () => {};
+  #lastWarning = "";
+  /** The latest write of the volume's note. {@link run} waits for it, because writes must not overlap. */
+  #stored: Promise<unknown> = Promise.resolve();
+  /** A peer that calls this member removed, and that this member does not follow. */
+  #outsider: RemovalClaim | undefined;
+  #listedPeers: ListedPeer[] | undefined;
+  /** The number of consecutive surveys that have found rivals. */
+  #rivalRounds = 0;
+  /** The folders with data from before a repair. */
+  #setAside: readonly string[] = [];
+  #mayDeleteSetAside = true;
 
-interface Claim {
-  readonly name: string;
-  readonly forkId: string;
-}
-
-/** The peers that say that the member about which they were asked was removed from the cluster. */
-export function removalClaims(hellos: Iterable<Hello>, clusterId: string): Claim[] {
-  return [...hellos].flatMap(({ name, cluster }) =>
-    cluster?.id === clusterId && cluster.isRemoved ? [{ name, forkId: cluster.forkId }] : [],
-  );
-}
-
-const split = ({ name }: Claim): Waiting => ({
-  reason: "other-cluster",
-  member: name,
-  message:
-    `${name} runs as a separate cluster since a forced recovery; stop it, save any writes that it has ` +
-    "accepted, empty its data directory, and start it without --force-new-cluster-on",
-});
-
-const kept = (name: string, folders: readonly string[]): Waiting => ({
-  reason: "not-empty",
-  member: name,
-  message:
-    `${name} retains ${folders.join(", ")}, which may contain writes that the cluster does not have; ` +
-    "recover what you need with `keelson snapshot restore`, and then delete it",
-});
-
-const notReachable = (name: string, url: string): Waiting => ({
-  reason: "unreachable",
-  member: name,
-  message:
-    `${name} is not reachable at its registered peer URL ${url}, and the other members have confirmed no other ` +
-    "address; check DNS and firewalls, or restart it with --initial-advertise-peer-urls",
-});
-
-function lacksSpace(name: string, directory: string, requiredBytes: number | undefined): Waiting {
-  const amount = requiredBytes === undefined ? "more" : `${written(bytesOf(requiredBytes))} of`;
-  const message =
-    `the learner ${name} requires ${amount} free disk space in ${directory} to catch up; free up space or ` +
-    "enlarge the disk";
-  return { reason: "disk", member: name, message };
-}
-
-/** An entry that does not respond keeps its name from `before`, so that a restart does not make a member seem unlisted. */
-function listedPeersOf({ discovered, answers }: PeerSurvey, clusterId: string, before: ListedPeer[] = []) {
-  return discovered.map((url): ListedPeer => {
-    const hello = answers.get(url);
-    if (hello?.cluster?.id === clusterId) return { url, name: hello.name };
-    return before.find((one) => one.url === url) ?? { url };
-  });
-}
-
-interface Supervisor {
-  readonly incarnation: string;
-  readonly contacts: Contacts;
-  /** Called once it is known whether the member may begin to serve clients. */
-  readonly mayServe: (isAllowed: boolean) => void;
-}
-
-/** Resolves when the member must be stopped, or with undefined when it stops for another reason. */
-export async function supervise(
-  member: MemberWith<"cluster" | "conditions" | "health" | "membership" | "requests" | "state" | "storage">,
-  volume: Volume,
-  options: NodeOptions,
-  io: NodeIo,
-  { incarnation, contacts, mayServe }: Supervisor,
-): Promise<Trouble | undefined> {
-  const { name, dataDirectory } = options;
-  const peers = new ForeignPeers(
-    member,
-    { incarnation, forkId: (volume.note.fork ?? member.managed.record?.fork)?.id ?? "" },
-    options,
-    io.clock,
-  );
-  member.conditions.add(() => peers.condition());
-  const ended = Promise.withResolvers<Trouble | undefined>();
-  const forget = member.onStop(() => ended.resolve(undefined));
-  let cancel = () => {};
-  let cancelAnnouncing = io.clock.after(announceMs, announceCluster);
-  let isOver = false;
-  let warned = "";
-  const warn = (message: string, fields: Record<string, unknown>) => {
-    if (message !== warned) io.log("warn", `managed mode: ${message}`, fields);
-    warned = message;
-  };
-
-  let outsider: Claim | undefined;
-  let listedPeers: ListedPeer[] | undefined;
-  let stored: Promise<unknown> = Promise.resolve();
-
-  /** Fails on a member that was really removed, because no leader answers it. */
-  async function hasQuorum(): Promise<boolean> {
-    return member.view.leader !== noMember && succeeds(member.linearizable());
+  constructor(
+    private readonly member: SupervisedMember,
+    private readonly options: NodeOptions,
+    private readonly io: NodeIo,
+    private readonly volume: Volume,
+    private readonly contacts: Contacts,
+    private readonly incarnation: string,
+  ) {
+    const forkId = (volume.note.fork ?? member.managed.record?.fork)?.id ?? "";
+    this.#peers = new ForeignPeers(member, { incarnation, forkId }, options, io.clock);
   }
 
-  /** Following a peer that was forced beside a working cluster would abandon that cluster's writes. */
-  async function judgeRemoval(claims: readonly Claim[]): Promise<void> {
-    const { fork, rejectedForkId } = volume.note;
-    const claim = claims.find(({ forkId }) => forkId !== rejectedForkId);
-    if (claim === undefined) return void (outsider = claims[0]);
-    const isForeign = claim.forkId !== (fork?.id ?? "");
-    if (await hasQuorum()) {
-      outsider = claim;
-      if (!isForeign || isOver) return;
-      // An election or a restart must not make this member change sides.
-      await store(
-        { ...volume.note, rejectedForkId: claim.forkId },
-        "cannot record that the cluster is split",
+  /**
+   * Resolves when the member must be stopped, or with undefined when it stops for another reason. Calls `mayServe` once it
+   * is known whether the member may begin to serve clients.
+   */
+  async run(mayServe: (isAllowed: boolean) => void): Promise<Trouble | undefined> {
+    const { member, contacts } = this;
+    const { clock } = this.io;
+    const peers = this.#peers;
+    member.conditions.add(() => peers.condition());
+    const forgetStop = member.onStop(() => this.#ended.resolve(undefined));
+    const announcer = new Announcer(member, contacts, this.options, clock);
+    announcer.start();
+    this.#setAside = this.volume.setAside();
+    this.#showNotices();
+    // This is not awaited, because a hanging disk must not delay the clients. The first round waits for it.
+    const remembered = this.#rememberMembers();
+
+    if (peers.isOnlyVoter) await member.pause(Math.max(0, contacts.listensUntilMs - clock.monotonicMs()));
+    // Peers already see this member, so of two that start together, at least one sees the other.
+    const first = peers.isAlone || this.#isClaimedSoleVoter ? await this.#askPeers() : undefined;
+    const yields = first !== undefined && (await this.#yieldsToRivals(first, 1));
+    mayServe(!yields);
+    if (first !== undefined && !yields) await this.#registerAddress(first);
+
+    this.#cancelRound = clock.after(intervalMs, () => void remembered.then(() => this.#round()));
+    const trouble = await Promise.race([member.managed.trouble, this.#ended.promise]);
+
+    this.#isOver = true;
+    this.#cancelRound();
+    announcer.stop();
+    forgetStop();
+    await this.#stored;
+    return trouble;
+  }
+
+  get #forkId(): string {
+    return this.volume.note.fork?.id ?? "";
+  }
+
+  /** A sole voter to which a cluster announces itself may have forgotten the other members. */
+  get #isClaimedSoleVoter(): boolean {
+    return this.#peers.isOnlyVoter && this.contacts.isClaimed;
+  }
+
+  async #round(): Promise<void> {
+    const { member } = this;
+    try {
+      await this.#rememberMembers();
+      const isInDoubt = this.#updateDoubt();
+      if (isInDoubt || this.#peers.isDue || this.#isClaimedSoleVoter) {
+        const found = await this.#askPeers();
+        if (isInDoubt) await this.#lookForCluster(found);
+        if (member.managed.isLeaderless && !this.#isOver) findMovedPeers(member, found, this.#forkId);
+        if (!(await this.#yieldsToRivals(found, servingRivalRounds))) await this.#registerAddress(found);
+      }
+      if (this.#isOver) return;
+      registerMovedPeers(member, (error) =>
+        this.#warn("cannot register the new address of a peer", { error: messageOf(error) }),
       );
-    } else if (isForeign ? member.managed.isLeaderless : member.view.leader === noMember)
-      ended.resolve(removed);
+      if (this.#setAside.length > 0) this.#setAside = this.volume.setAside();
+      this.#showNotices();
+      this.#showRecoveryFlags();
+      if (this.#mayDeleteSetAside && this.#setAside.length > 0) await this.#deleteSetAside();
+    } catch (error) {
+      // Each attempt is recorded as a step, so the next one waits for the next start.
+      this.#mayDeleteSetAside = false;
+      if (!this.#isOver)
+        this.#warn("cannot delete the old data that was retained during the repair", {
+          error: messageOf(error),
+        });
+    }
+    if (!this.#isOver) this.#cancelRound = this.io.clock.after(intervalMs, () => void this.#round());
   }
 
-  async function askPeers(): Promise<PeerSurvey> {
-    const found = await contacts.survey(intervalMs, hexId(member.id));
-    if (options.settleMs === 0 && found.problem === undefined)
-      listedPeers = listedPeersOf(found, hexId(member.clusterId), listedPeers);
+  /** Returns whether the member may have lost its place in the cluster. If not, clears the findings of earlier rounds. */
+  #updateDoubt(): boolean {
+    const { managed } = this.member;
+    const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || this.#outsider !== undefined;
+    managed.isReportedRemoved = false;
+    if (!isInDoubt) {
+      managed.otherCluster = undefined;
+      managed.idlePeers = [];
+    }
+    return isInDoubt;
+  }
+
+  async #askPeers(): Promise<PeerSurvey> {
+    const { id, clusterId } = this.member;
+    const found = await this.contacts.survey(intervalMs, hexId(id));
+    const hasFixedList = this.options.settleMs === 0;
+    if (hasFixedList && found.problem === undefined)
+      this.#listedPeers = listedPeersOf(found, hexId(clusterId), this.#listedPeers);
     return found;
   }
 
+  /** A member that was removed or rolled back may have no connection over which it could learn that. */
+  async #lookForCluster(found: PeerSurvey): Promise<void> {
+    const { member } = this;
+    const { managed } = member;
+    const hellos = [...found.answers.values()];
+    const clusterId = hexId(member.clusterId);
+    if (!this.#isOver) await this.#checkRemoval(removalClaims(hellos, clusterId));
+    // The supervision may have ended during that check.
+    if (!this.#isOver) {
+      const own = { clusterId, memberId: hexId(member.id), forkId: this.#forkId };
+      for (const acknowledged of acknowledgementsOf(hellos, own)) managed.verify(acknowledged);
+      for (const hello of hellos)
+        if (hello.removed?.clusterId === clusterId) managed.peerWasRemoved(idOf(hello.removed.memberId));
+    }
+    managed.idlePeers = idleVoters(member.state.cluster.members(), found);
+    const other = findOtherCluster(found, clusterId, this.volume.note.volumeId);
+    managed.otherCluster = other?.kind === "wait" ? other.waiting : undefined;
+    if (other?.kind === "warn") {
+      this.#warn(
+        "--peers resolves to a cluster that the data directory does not belong to; fix --peers or --data-dir",
+        { clusterId, url: other.url, otherClusterId: other.otherClusterId },
+      );
+    }
+  }
+
+  async #checkRemoval(claims: readonly RemovalClaim[]): Promise<void> {
+    const { member, volume } = this;
+    const claim = credibleClaim(claims, volume.note);
+    if (claim === undefined) {
+      // Any remaining claim comes from the rejected fork, which is reported for as long as it runs.
+      this.#outsider = claims[0];
+      return;
+    }
+    const verdict = judgeRemoval({
+      isFromOtherFork: claim.forkId !== this.#forkId,
+      hasQuorum: await this.#hasQuorum(),
+      knowsLeader: member.view.leader !== noMember,
+      isLeaderless: member.managed.isLeaderless,
+    });
+    if (verdict === "undecided") return;
+    if (verdict === "stop") return this.#ended.resolve(removed);
+    this.#outsider = claim;
+    if (verdict === "reject-fork" && !this.#isOver)
+      await this.#store(
+        { ...volume.note, rejectedForkId: claim.forkId },
+        "cannot record that the cluster is split",
+      );
+  }
+
+  async #hasQuorum(): Promise<boolean> {
+    return this.member.view.leader !== noMember && succeeds(this.member.linearizable());
+  }
+
+  /** Stops the member, and resolves with true, if it has had rivals for this many surveys in a row. */
+  async #yieldsToRivals(found: PeerSurvey, rounds: number): Promise<boolean> {
+    if (this.#isOver || this.member.stopping) return false;
+    await this.#peers.judge(found);
+    const { rivals } = this.#peers;
+    this.#rivalRounds = rivals.length === 0 ? 0 : this.#rivalRounds + 1;
+    if (this.#rivalRounds < rounds) return false;
+    this.#ended.resolve({ cause: "foreign", reason: foreignWaiting(rivals).message, rivals });
+    return true;
+  }
+
+  async #registerAddress(found: PeerSurvey): Promise<void> {
+    const { member } = this;
+    if (this.#isOver || member.stopping || !this.#peers.isAlone) return;
+    const known = member.state.cluster.members().find(({ ID }) => ID === member.id)!.peerURLs;
+    const given = this.options.peerUrls;
+    if (!shouldRegisterAddress(known, given, this.incarnation, found)) return;
+    await member.updateMember(member.id, given).then(
+      () => this.io.log("info", "updated this member's peer URLs in the cluster", { known, given }),
+      (error: unknown) => this.#warn("cannot update this member's peer URLs", { error: messageOf(error) }),
+    );
+  }
+
   /** Stores the member list, which the next start needs before it opens the database. */
-  async function rememberMembers(): Promise<void> {
+  async #rememberMembers(): Promise<void> {
+    const { member, contacts } = this;
+    const { name } = this.options;
+    const { note } = this.volume;
     const list = member.state.cluster.members();
-    const { member: own, founded, wasAdmitted } = volume.note;
     // A new member first replays the lists from before it was added.
     if (!list.some(({ ID }) => ID === member.id)) return;
     const members = list.map((one) => ({
@@ -162,176 +251,59 @@ export async function supervise(
     }));
     contacts.members = members;
     // On a full disk, the note may not name the member yet.
-    if (own?.memberId !== hexId(member.id) || isOver) return;
+    if (note.member?.memberId !== hexId(member.id) || this.#isOver) return;
     // A directory whose files were replaced may belong to other data now.
     if (member.storage.restartFiles.hasLostData) return;
-    // A member that joined outside managed mode has not received the fork with an admission.
-    const { record } = member.managed;
-    const fork = volume.note.fork ?? record?.fork;
-    const converted = !founded && !wasAdmitted && record && { wasConverted: true, ...(fork && { fork }) };
-    await store(
-      { ...volume.note, ...converted, member: { ...own, name }, members },
+    await this.#store(
+      { ...note, ...conversionOf(note, member.managed.record), member: { ...note.member, name }, members },
       "cannot store the member list",
     );
   }
 
-  function store(note: VolumeNote, failure: string): Promise<unknown> {
-    return (stored = volume
-      .store(note)
-      .catch((error: unknown) => warn(failure, { error: messageOf(error) })));
-  }
-
-  /** A restore without flags registers `localhost`, at which joining members would not find this one. */
-  async function registerAddress({ answers }: PeerSurvey): Promise<void> {
-    if (isOver || member.stopping || !peers.isAlone) return;
-    const known = member.state.cluster.members().find(({ ID }) => ID === member.id)!.peerURLs;
-    const given = options.peerUrls;
-    const leadsHere = (url: string) => answers.get(url)?.incarnation === incarnation;
-    if (!known.every(isLoopbackUrl) || known.some(leadsHere) || !given.some(leadsHere)) return;
-    await member.updateMember(member.id, given).then(
-      () => io.log("info", "updated this member's peer URLs in the cluster", { known, given }),
-      (error: unknown) => warn("cannot update this member's peer URLs", { error: messageOf(error) }),
-    );
-  }
-
-  const isClaimed = () => peers.isOnlyVoter && contacts.isClaimed;
-  let rivalRounds = 0;
-
-  /** Stops the member, and resolves with true, if it has now had rivals for this many surveys in a row. */
-  async function yieldsToRivals(found: PeerSurvey, rounds: number): Promise<boolean> {
-    if (isOver || member.stopping) return false;
-    await peers.judge(found);
-    const { rivals } = peers;
-    rivalRounds = rivals.length === 0 ? 0 : rivalRounds + 1;
-    if (rivalRounds < rounds) return false;
-    ended.resolve({ cause: "foreign", reason: foreignWaiting(rivals).message, rivals });
-    return true;
-  }
-
-  /** A member that was removed or rolled back may have no connection over which it could learn that. */
-  async function lookForCluster({ answers }: PeerSurvey): Promise<void> {
-    const clusters = [...answers].flatMap(([url, { volumeId, memberId, cluster }]) =>
-      cluster ? [{ url, volumeId, memberId, ...cluster }] : [],
-    );
-    const own = hexId(member.clusterId);
-    if (!isOver) await judgeRemoval(removalClaims(answers.values(), own));
-    for (const { id, forkId, memberId, acknowledged } of clusters) {
-      const isOwn = id === own && memberId !== hexId(member.id) && forkId === (volume.note.fork?.id ?? "");
-      if (isOwn && acknowledged !== undefined && !isOver) member.managed.verify(acknowledged);
-    }
-    for (const hello of answers.values())
-      if (hello.removed?.clusterId === own && !isOver)
-        member.managed.peerWasRemoved(idOf(hello.removed.memberId));
-    member.managed.idlePeers = member.state.cluster.members().flatMap((voter) => {
-      const hello = voter.isLearner ? undefined : answers.get(voter.peerURLs[0]!);
-      const isIdle = hello !== undefined && hello.cluster === undefined && hello.isStarting !== true;
-      return isIdle ? { name: voter.name || hello.name, isEmpty: hello.volume === "empty" } : [];
+  async #deleteSetAside(): Promise<void> {
+    const { member, io } = this;
+    const folders = this.volume.setAside().filter((path) => !isKept(path));
+    const isRepaired = isRepairComplete({
+      isVoter: member.state.cluster.configuration().voters.includes(member.id),
+      isDamaged: member.health.damage.current !== undefined,
+      isVerified: member.storage.scrub.verifiedAtMs !== undefined,
     });
-    const other = clusters.find(({ id }) => id !== own);
-    const isAlone = clusters.every(({ id, volumeId }) => id !== own || volumeId === volume.note.volumeId);
-    member.managed.otherCluster = other && isAlone ? otherCluster(own, other.id) : undefined;
-    if (other === undefined || isAlone) return;
-    warn(
-      "--peers resolves to a cluster that the data directory does not belong to; fix --peers or --data-dir",
-      {
-        clusterId: own,
-        url: other.url,
-        otherClusterId: other.id,
-      },
-    );
-  }
-
-  let announcedMs = 0;
-
-  /** All members do this, because the wiped machine may have been the leader. */
-  function announceCluster(): void {
-    const { record } = member.managed;
-    const members = member.state.cluster.members();
-    const absent = members.flatMap(({ ID, name: published, peerURLs }) => {
-      const known = published || record?.joins.find(({ memberId }) => memberId === hexId(ID))?.name;
-      return known && member.newestLevelOf(ID) === undefined ? { name: known, peerUrl: peerURLs[0]! } : [];
-    });
-    // DNS gives a former member the current list.
-    const isFormerDue = (announcedMs += announceMs) % announceToFormerMs === 0 && options.settleMs === 0;
-    const former = record && isFormerDue ? formerAddresses({ record, members }) : [];
-    const own = members.find(({ ID }) => ID === member.id)?.peerURLs ?? options.peerUrls;
-    contacts.announceTo([...absent, ...former.map((one) => ({ ...one, isFormer: true }))], own[0]!);
-    if (!member.stopping) cancelAnnouncing = io.clock.after(announceMs, announceCluster);
-  }
-
-  async function deleteSetAside(): Promise<void> {
-    const folders = volume.setAside().filter((path) => !isKept(path));
-    const isVoter = member.state.cluster.configuration().voters.includes(member.id);
-    if (folders.length === 0 || !isVoter || member.health.damage.current !== undefined) return;
-    if (member.storage.scrub.verifiedAtMs === undefined) return;
-    if (!(await member.managed.mayDeleteSetAside()) || isOver) return;
+    if (folders.length === 0 || !isRepaired) return;
+    if (!(await member.managed.mayDeleteSetAside()) || this.#isOver) return;
     for (const folder of folders) await io.disk.removeTree(folder);
     io.log("info", "managed mode: deleted the old data that was retained during the repair", { folders });
   }
 
-  let setAside = volume.setAside();
-  let mayDelete = true;
-
-  function showNotices(): void {
-    const folders = setAside.filter(isKept);
-    const { requiredBytes } = member.storage.transfers.receiver;
-    const isVoter = member.raft.briefStatus().configuration.voters.includes(member.id);
-    const isFull = !isVoter && (requiredBytes !== undefined || member.isStuck);
-    const { unreachableAt } = member.managed;
-    member.managed.notices = [
-      ...(unreachableAt === undefined ? [] : [notReachable(name, unreachableAt)]),
-      ...(isFull ? [lacksSpace(name, dataDirectory, requiredBytes)] : []),
-      ...(outsider === undefined ? [] : [split(outsider)]),
-      ...(folders.length === 0 ? [] : [kept(name, folders)]),
-    ];
+  #showNotices(): void {
+    const { member, options } = this;
+    member.managed.notices = noticesOf({
+      name: options.name,
+      dataDirectory: options.dataDirectory,
+      unreachableAt: member.managed.unreachableAt,
+      isVoter: member.raft.briefStatus().configuration.voters.includes(member.id),
+      isStuck: member.isStuck,
+      requiredBytes: member.storage.transfers.receiver.requiredBytes,
+      outsider: this.#outsider?.name,
+      keptFolders: this.#setAside.filter(isKept),
+    });
   }
 
-  async function round(): Promise<void> {
-    try {
-      await rememberMembers();
-      const { managed } = member;
-      const isInDoubt = managed.isLeaderless || managed.isReportedRemoved || outsider !== undefined;
-      managed.isReportedRemoved = false;
-      if (!isInDoubt) managed.otherCluster = undefined;
-      if (!isInDoubt) managed.idlePeers = [];
-      if (isInDoubt || peers.isDue || isClaimed()) {
-        const found = await askPeers();
-        if (isInDoubt) await lookForCluster(found);
-        if (managed.isLeaderless && !isOver) findMovedPeers(member, found, volume.note.fork?.id ?? "");
-        if (!(await yieldsToRivals(found, servingRivalRounds))) await registerAddress(found);
-      }
-      if (isOver) return;
-      registerMovedPeers(member, (error) =>
-        warn("cannot register the new address of a peer", { error: messageOf(error) }),
-      );
-      if (setAside.length > 0) setAside = volume.setAside();
-      showNotices();
-      managed.recoveryFlags = { restores: io.restore !== undefined, ...(listedPeers && { listedPeers }) };
-      if (mayDelete && setAside.length > 0) await deleteSetAside();
-    } catch (error) {
-      // Each attempt is recorded as a step, so the next one waits for the next start.
-      mayDelete = false;
-      if (!isOver)
-        warn("cannot delete the old data that was retained during the repair", { error: messageOf(error) });
-    }
-    if (!isOver) cancel = io.clock.after(intervalMs, () => void round());
+  #showRecoveryFlags(): void {
+    const listedPeers = this.#listedPeers;
+    const restores = this.io.restore !== undefined;
+    this.member.managed.recoveryFlags = { restores, ...(listedPeers && { listedPeers }) };
   }
 
-  showNotices();
-  // Not awaited, because a hanging disk must not delay the clients. The first round waits for it.
-  const remembered = rememberMembers();
-  if (peers.isOnlyVoter) await member.pause(Math.max(0, contacts.listensUntilMs - io.clock.monotonicMs()));
-  // Peers already see this member, so of two that start together, at least one sees the other.
-  const first = peers.isAlone || isClaimed() ? await askPeers() : undefined;
-  const yields = first !== undefined && (await yieldsToRivals(first, 1));
-  mayServe(!yields);
-  if (first !== undefined && !yields) await registerAddress(first);
-  cancel = io.clock.after(intervalMs, () => void remembered.then(round));
-  const trouble = await Promise.race([member.managed.trouble, ended.promise]);
-  isOver = true;
-  cancel();
-  cancelAnnouncing();
-  forget();
-  await stored;
-  return trouble;
+  #store(note: VolumeNote, failure: string): Promise<unknown> {
+    this.#stored = this.volume
+      .store(note)
+      .catch((error: unknown) => this.#warn(failure, { error: messageOf(error) }));
+    return this.#stored;
+  }
+
+  /** Omits a repeated warning, because each round would log it again. */
+  #warn(message: string, fields: Record<string, unknown>): void {
+    if (message !== this.#lastWarning) this.io.log("warn", `managed mode: ${message}`, fields);
+    this.#lastWarning = message;
+  }
 }

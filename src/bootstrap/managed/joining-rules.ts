@@ -1,0 +1,153 @@
+/**
+ * Decides which cluster a volume without usable data asks to admit it, and whether its old data may be deleted afterwards.
+ * `joining.ts` sends the request and moves the data. A fork is the history that a forced recovery starts.
+ */
+import { assert } from "../../base/assert";
+import type { Waiting } from "../../member/managed/protocol";
+import type { Fork } from "../../state/managed-record";
+import { containsLog } from "./forcing";
+import { notListed } from "./forming-rules";
+import type { NodeOptions } from "./io";
+import type { Hello, LogEnd } from "./messages";
+import type { PeerSurvey } from "./survey";
+import type { VolumeNote } from "./volume";
+
+export interface JoiningFacts {
+  readonly options: NodeOptions;
+  /** Identifies this process among the peers. */
+  readonly incarnation: string;
+  /** The cluster whose member the volume holds or held. Undefined for a newcomer. */
+  readonly clusterId: string | undefined;
+  /** At least one of its peers must run a member. */
+  readonly survey: PeerSurvey;
+}
+
+/** A peer that runs a member. `id` is the id of its cluster. */
+type RunningPeer = NonNullable<Hello["cluster"]> & {
+  readonly url: string;
+  readonly memberId: string | undefined;
+  readonly incarnation: string;
+};
+
+const otherCluster = (message: string): Waiting => ({ reason: "other-cluster", message });
+const clustersOf = (peers: readonly RunningPeer[]): string =>
+  peers.map(({ url, id }) => `${id} at ${url}`).join(", ");
+const urlsOf = (peers: readonly RunningPeer[]): string => peers.map(({ url }) => url).join(" and ");
+
+/** Returns the running members of the cluster to join, or the reason to wait. */
+export function chooseCluster(facts: JoiningFacts): RunningPeer[] | Waiting {
+  const running = [...facts.survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
+    cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
+  );
+  assert(running.length > 0, "a volume asks to join only if a peer runs a member");
+  return facts.clusterId === undefined ? clusterForNewcomer(facts, running) : ownCluster(facts, running);
+}
+
+/** Only the cluster that the volume belongs to may replace its data. */
+function ownCluster(
+  { clusterId, options }: JoiningFacts,
+  running: readonly RunningPeer[],
+): RunningPeer[] | Waiting {
+  const members = running.filter(({ id }) => id === clusterId);
+  if (members.length === 0) {
+    return otherCluster(
+      `the volume belongs to cluster ${clusterId}, but --peers resolves to cluster ${clustersOf(running)}; fix ` +
+        `--peers, or empty ${options.dataDirectory} to join that cluster`,
+    );
+  }
+  return splitAmong(members) ?? members;
+}
+
+function clusterForNewcomer(facts: JoiningFacts, running: readonly RunningPeer[]): RunningPeer[] | Waiting {
+  // `--peers` overrides announcements, so that a removed machine can join another cluster.
+  const listedIds = running.filter(({ url }) => facts.survey.discovered.includes(url)).map(({ id }) => id);
+  const candidates = listedIds.length === 0 ? running : running.filter(({ id }) => listedIds.includes(id));
+  const members = candidates.filter(({ id }) => id === candidates[0]!.id);
+  const split = splitAmong(members);
+  if (split !== undefined) return split;
+  if (members.length < candidates.length)
+    return otherCluster(`--peers resolves to different clusters: ${clustersOf(candidates)}; fix --peers`);
+  return isMeantToJoin(facts, members) ? members : notListed(facts.options);
+}
+
+/** Peers with one cluster id can have separate histories. Only an operator can choose between those. */
+function splitAmong(members: readonly RunningPeer[]): Waiting | undefined {
+  const leaders = members.filter(({ isLeader }) => isLeader);
+  if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
+    return otherCluster(
+      `a forced recovery has split the cluster, which has leaders at ${urlsOf(leaders)}; ` +
+        "stop the members of one side and empty their data directories",
+    );
+  }
+  const twins = members.filter((one) => members.some((other) => areTwins(one, other)));
+  if (twins.length === 0) return undefined;
+  return otherCluster(`${urlsOf(twins)} run separate clusters with the same IDs; see their status`);
+}
+
+/** Whether two processes run the same member, as after separate restores of one snapshot. */
+function areTwins(one: RunningPeer, other: RunningPeer): boolean {
+  return (
+    one.memberId !== undefined && one.memberId === other.memberId && one.incarnation !== other.incarnation
+  );
+}
+
+/**
+ * A `--peers` list without this member is probably that of another cluster, unless the list leaves room for more members or
+ * the cluster has announced itself to this machine.
+ */
+function isMeantToJoin(
+  { survey, options, incarnation }: JoiningFacts,
+  members: readonly RunningPeer[],
+): boolean {
+  const isListed = survey.discovered.some(
+    (url) => options.peerUrls.includes(url) || survey.answers.get(url)?.incarnation === incarnation,
+  );
+  const isClaimed = members.some(({ url }) => survey.announcers.includes(url));
+  return isListed || isClaimed || options.hasPartialList === true;
+}
+
+/** How the fork of the old data relates to that of the cluster which has admitted the volume. */
+type ForkRelation = "same" | "different" | "unknown";
+
+export function compareForks(note: VolumeNote, clusterFork: Fork | undefined): ForkRelation {
+  // Without the old ids, the data may be that of any cluster.
+  if (note.member === undefined) return "unknown";
+  return note.fork?.id === clusterFork?.id ? "same" : "different";
+}
+
+/** Whether the recorded forks would reveal that the old data has another history than the cluster. */
+type ForkReliability = "reliable" | "unless-restored" | "unreliable";
+
+/** `replacedId` is the old member id that the cluster still listed, if there was one. */
+export function forkReliability(note: VolumeNote, replacedId: string | undefined): ForkReliability {
+  // A cluster that was formed in managed mode has unique ids, and has recorded every fork.
+  if (note.founded !== undefined) return "reliable";
+  // Only a cluster that does not list the old id may have another history without a fork.
+  if (replacedId === note.member?.memberId) return "reliable";
+  // --force-new-cluster records no fork before the conversion to managed mode.
+  const wasManaged = note.wasAdmitted ?? note.wasConverted ?? false;
+  if (!wasManaged) return "unreliable";
+  // Clusters that were restored from one snapshot have the same ids.
+  return "unless-restored";
+}
+
+export interface OldDataFacts {
+  readonly hasDiverged: boolean;
+  readonly relation: ForkRelation;
+  readonly reliability: ForkReliability;
+  readonly ownFork: Fork | undefined;
+  readonly clusterFork: Fork | undefined;
+  /** The end of the old log, if it is readable. It is needed only for a "different" fork. */
+  readonly logEnd: LogEnd | undefined;
+  /** Whether the old log began with a restore for a cluster of one. It is needed only for "unless-restored". */
+  readonly wasRestoredAlone: boolean;
+}
+
+/** Whether the old data may hold a write that the cluster lacks. Only an operator deletes such data. */
+export function mustKeepOldData(facts: OldDataFacts): boolean {
+  const { relation, reliability } = facts;
+  if (facts.hasDiverged || relation === "unknown" || reliability === "unreliable") return true;
+  if (reliability === "unless-restored" && facts.wasRestoredAlone) return true;
+  // Another fork has all writes only if it directly follows the data's fork, and began with a log that is at least as new.
+  return relation === "different" && !containsLog(facts.clusterFork, facts.ownFork, facts.logEnd);
+}
