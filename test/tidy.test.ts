@@ -66,6 +66,22 @@ test("a member reaches files, Workers, clocks and random numbers only through it
   expect(found).toEqual([]);
 });
 
+/** Why: a server must be able to run it, and a server's output, signals and exit code have other owners. */
+test("the live migration uses no terminal, process or command", () => {
+  const banned =
+    /\b(?:process|console)(?:\.\w+|\[)|= process\b|\bBun\.(?:std(?:in|out|err)|argv|env|spawn)|\b(?:alert|confirm|prompt|parseArgs)\(|"SIG[A-Z\d]+"/;
+  const modules = /^(?:node:)?(?:process|console|tty|readline|child_process)(?:\/|$)|\/command\//;
+  const engine = product.filter(({ path }) => path.startsWith("src/migration/"));
+  expect(engine.length).toBeGreaterThan(20);
+  const found = engine.flatMap(({ path, text }) => [
+    ...(banned.test(text) ? [`${path}: ${banned.exec(text)![0]}`] : []),
+    ...imports(text)
+      .filter(({ from }) => modules.test(from))
+      .map(({ from }) => `${path}: imports ${from}`),
+  ]);
+  expect(found).toEqual([]);
+});
+
 /** A row of the table in src/README.md. */
 interface Folder {
   readonly name: string;

@@ -6,7 +6,7 @@ import { examineCluster } from "../../src/service/status/doctor";
 import { canWrite } from "../../src/service/status/verdict-types";
 import { screenFor } from "../../src/command/framework/screen";
 import { statusLines } from "../../src/command/inspect/status";
-import { Store } from "../../src/command/migrate/store";
+import { Store } from "../../src/migration/store";
 import { newestLevel } from "../../src/base/feature-level";
 import { MoveBatchSchema } from "../../src/proto/gen/keelson/move_pb";
 import type { OverviewJson } from "../../src/rest/operations/overview";

@@ -667,7 +667,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ migration }) => migration,
     patches: [
       {
-        file: "src/command/migrate/keelson-target.ts",
+        file: "src/migration/keelson-target.ts",
         find: "rowsAfter(database, this.revision, deletes)",
         replace: "rowsAfter(database, this.revision, [])",
       },
@@ -680,7 +680,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ migration }) => migration,
     patches: [
       {
-        file: "src/command/migrate/follower.ts",
+        file: "src/migration/follower.ts",
         find: "const before = this.#received;",
         replace: "const before = (this.#received = await this.#source.revision());",
       },

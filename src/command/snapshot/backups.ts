@@ -14,6 +14,7 @@ import { parsePointInTime, parseRevision } from "../../config/backups/point-text
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
 import { noKeys, throwawayKeys } from "../../base/crypto/data-keys";
+import { workFolderIn } from "../../base/files/work-folder";
 import { formatTime, parseTimeMs } from "../../base/text/time";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
 import { printListing } from "../backup/listing";
@@ -32,7 +33,6 @@ import {
 import { makeDataDirectory, type NewMember, warnIfUnencrypted, warnOfLostRevocations } from "./restore";
 import { s3Flags, s3SettingsOf } from "./s3-flags";
 import { listStored } from "./stored";
-import { workFolderIn } from "./verify";
 import { clusterFlags } from "../inspect/remote";
 
 function pointType(placeholder: string, parse: (text: string) => number): FlagType<number> {

@@ -1,9 +1,8 @@
 /** `keelson snapshot verify`: a trial restore. Converts a snapshot to a temporary state database and opens it. */
-import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { hashOf } from "../../backup/verify";
-import { withContext } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
+import { workFolderIn } from "../../base/files/work-folder";
 import { StateMachine } from "../../state/state-machine";
 import {
   BadSnapshot,
@@ -33,10 +32,4 @@ export function verify(
       cause: error,
     });
   }
-}
-
-/** A new folder that only its owner may read. It is removed when it is disposed. */
-export function workFolderIn(workDirectory: string): Disposable & { readonly path: string } {
-  const path = withContext("--work-dir", () => mkdtempSync(join(workDirectory, "keelson-")));
-  return { path, [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }) };
 }

@@ -1,13 +1,13 @@
 /** What a migration does while the source is frozen, and that this is enough to find any difference. */
 import { describe, expect, test } from "bun:test";
 import type { GrpcClient } from "../../../src/client/grpc-client";
-import { chooseTarget } from "../../../src/command/migrate/choose-target";
-import { Comparer, HashesDiffer, hashOfKeys } from "../../../src/command/migrate/compare";
-import { hashOfSnapshot } from "../../../src/command/migrate/hash-snapshot";
-import { LiveMigration, type LiveMigrationOptions } from "../../../src/command/migrate/live-migration";
-import { takeSnapshot } from "../../../src/command/migrate/source";
-import { Store } from "../../../src/command/migrate/store";
-import type { Display, Target } from "../../../src/command/migrate/target";
+import { chooseTarget } from "../../../src/migration/choose-target";
+import { Comparer, HashesDiffer, hashOfKeys } from "../../../src/migration/compare";
+import { hashOfSnapshot } from "../../../src/migration/hash-snapshot";
+import { LiveMigration, type LiveMigrationOptions } from "../../../src/migration/live-migration";
+import { takeSnapshot } from "../../../src/migration/source";
+import { Store } from "../../../src/migration/store";
+import type { Display, Target } from "../../../src/migration/target";
 import type { EtcdRow } from "../../../src/storage/etcd-files/database";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { bytes, etcdReleases, hashOf, put, Stage, valuesOf } from "./support";

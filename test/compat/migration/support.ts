@@ -1,6 +1,6 @@
 /** What the tests of moves share. */
 import { GrpcClient, type Login } from "../../../src/client/grpc-client";
-import { allKeys } from "../../../src/command/migrate/store";
+import { allKeys } from "../../../src/migration/store";
 import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
 import { olderEtcdTools } from "../../tools/etcd";
 import { isFullLevel } from "../../tools/level";

@@ -1,11 +1,11 @@
 /** The freeze of etcd 3.4 and 3.5 turns off permission checks, and another alarm ends it. */
 import { describe, expect, test } from "bun:test";
 import { freezeMemberId } from "../../../src/base/domain/migration-freeze";
-import { chooseTarget } from "../../../src/command/migrate/choose-target";
-import { LiveMigration } from "../../../src/command/migrate/live-migration";
-import { takeSnapshot } from "../../../src/command/migrate/source";
-import { Store } from "../../../src/command/migrate/store";
-import type { Display } from "../../../src/command/migrate/target";
+import { chooseTarget } from "../../../src/migration/choose-target";
+import { LiveMigration } from "../../../src/migration/live-migration";
+import { takeSnapshot } from "../../../src/migration/source";
+import { Store } from "../../../src/migration/store";
+import type { Display } from "../../../src/migration/target";
 import { AlarmRequest_AlarmAction as Action, AlarmType } from "../../../src/proto/gen/etcd/rpc_pb";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { atOnce, discarding, enableAuth, etcdStarter, pairOf, put, Stage, valuesOf } from "./support";

@@ -12,7 +12,7 @@ import {
   type ResponseOf,
   Unreachable,
 } from "../../../src/client/grpc-client";
-import { sleep, type StoreClient } from "../../../src/command/migrate/ports";
+import { sleep, type StoreClient } from "../../../src/migration/ports";
 import type { Clock } from "../../../src/base/ports";
 import { EncodedMessage } from "../../../src/proto/encoded-message";
 import {

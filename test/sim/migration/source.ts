@@ -6,7 +6,7 @@ import { refuse } from "../../../src/base/errors";
 import type { LeaseId, Revision } from "../../../src/base/ids";
 import { freezeMemberId } from "../../../src/base/domain/migration-freeze";
 import type { Rng } from "../../../src/base/rng";
-import type { SourceSnapshot } from "../../../src/command/migrate/target";
+import type { SourceSnapshot } from "../../../src/migration/target";
 import { Permission_Type, RoleSchema, UserSchema } from "../../../src/proto/gen/etcd/auth_pb";
 import { StoredLeaseSchema } from "../../../src/proto/gen/etcd/files_pb";
 import { KeyValueSchema } from "../../../src/proto/gen/etcd/kv_pb";

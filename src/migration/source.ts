@@ -1,15 +1,14 @@
 /** What a migration reads from the source cluster besides keys: snapshots, users and the TTLs of leases. */
 import { closeSync, openSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { type DataKeys, throwawayKeys } from "../../base/crypto/data-keys";
-import { messageOf } from "../../base/errors";
-import type { LeaseId, Revision } from "../../base/ids";
-import { wasRefused } from "../../client/grpc-client";
-import type { AuthContents } from "../../state/auth/auth-table";
-import { FileEncoder } from "../../storage/encryption/sealed-file";
-import { EtcdDatabase } from "../../storage/etcd-files/database";
-import { checkDigest, type Progress } from "../../storage/snapshot-file";
-import { workFolderIn } from "../snapshot/verify";
+import { type DataKeys, throwawayKeys } from "../base/crypto/data-keys";
+import { messageOf } from "../base/errors";
+import { workFileIn } from "../base/files/work-folder";
+import type { LeaseId, Revision } from "../base/ids";
+import { wasRefused } from "../client/grpc-client";
+import type { AuthContents } from "../state/auth/auth-table";
+import { FileEncoder } from "../storage/encryption/sealed-file";
+import { EtcdDatabase } from "../storage/etcd-files/database";
+import { checkDigest, type Progress } from "../storage/snapshot-file";
 import { timeout } from "./ports";
 import {
   allKeys,
@@ -32,20 +31,14 @@ export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
-/**
- * Downloads and verifies a snapshot. The file is encrypted, because the target may be. On Linux it is unlinked once
- * open, so a crash does not leave it behind.
- */
+/** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may be. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
   progress: Progress,
 ): Promise<EtcdDatabase> {
-  using opened = new DisposableStack();
-  const path =
-    process.platform === "linux"
-      ? `/proc/self/fd/${opened.adopt(openNameless(workDirectory), closeSync)}`
-      : join(opened.use(workFolderIn(workDirectory)).path, "snapshot");
+  using file = workFileIn(workDirectory, "snapshot");
+  const { path } = file;
   const keys = throwawayKeys();
   for (let attempt = 1; ; attempt++) {
     try {
@@ -67,11 +60,6 @@ export async function takeSnapshot(
   throw new Error(
     "--from: the source uses the snapshot format of an earlier Keelson release; upgrade it first",
   );
-}
-
-function openNameless(workDirectory: string): number {
-  using folder = workFolderIn(workDirectory);
-  return openSync(join(folder.path, "snapshot"), "wx", 0o600);
 }
 
 async function download(source: Store, path: string, keys: DataKeys, progress: Progress): Promise<void> {

@@ -1,6 +1,6 @@
 /** Hashes a range of revisions. A new watch reads them from the stored history, independently of what was copied. */
-import { toBinaryString } from "../../base/bytes";
-import type { Revision } from "../../base/ids";
+import { toBinaryString } from "../base/bytes";
+import type { Revision } from "../base/ids";
 import { type Member, timeout } from "./ports";
 import { callTimeoutMs, type Store, watchRequest } from "./store";
 

@@ -1,7 +1,7 @@
 /** How a live migration reaches time and the two clusters. The simulator replaces both. */
-import { type ClientOptions, GrpcClient } from "../../client/grpc-client";
-import { systemClock } from "../../base/system";
-import type { Clock } from "../../base/ports";
+import { type ClientOptions, GrpcClient } from "../client/grpc-client";
+import { systemClock } from "../base/system";
+import type { Clock } from "../base/ports";
 
 export type Member = Pick<GrpcClient, "call" | "stream">;
 

@@ -1,8 +1,8 @@
 /**
  * Watches all keys of the source cluster. Delivers each revision once, complete and in order, even across reconnects.
  */
-import type { Revision } from "../../base/ids";
-import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import type { Revision } from "../base/ids";
+import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { sleep } from "./ports";
 import { callTimeoutMs, isTransient, type Store, watchRequest } from "./store";
 

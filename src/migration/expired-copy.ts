@@ -2,7 +2,7 @@
  * Recognizes a target that began as a copy of the source, but whose leases have expired since. No client renews them
  * there, so this happens within seconds of a restore.
  */
-import type { Revision } from "../../base/ids";
+import type { Revision } from "../base/ids";
 import { hashOfKeys } from "./compare";
 import { differences } from "./etcd-target";
 import { readHistory } from "./follower";

@@ -1,6 +1,6 @@
 /** Copies the migration source's users and roles into a running etcd, through its API. This is idempotent. */
-import type { Permission, Role, User } from "../../proto/gen/etcd/auth_pb";
-import type { AuthContents } from "../../state/auth/auth-table";
+import type { Permission, Role, User } from "../proto/gen/etcd/auth_pb";
+import type { AuthContents } from "../state/auth/auth-table";
 import type { Store } from "./store";
 
 export const nameOf = ({ name }: User | Role): string => Buffer.from(name).toString();

@@ -1,9 +1,9 @@
 /** Everything that is checked before a live migration writes. `--dry-run` is a run that stops after these checks. */
 import { randomBytes } from "node:crypto";
-import { countOf, shortened } from "../../base/text/format";
-import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
-import { type AuthContents, rootName } from "../../state/auth/auth-table";
-import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import { countOf, shortened } from "../base/text/format";
+import { AlarmType } from "../proto/gen/etcd/rpc_pb";
+import { type AuthContents, rootName } from "../state/auth/auth-table";
+import type { EtcdDatabase } from "../storage/etcd-files/database";
 import type { TargetChoice } from "./choose-target";
 import { nameOf, noPasswordImport } from "./etcd-users";
 import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";

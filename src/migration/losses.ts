@@ -2,9 +2,9 @@
  * Finds the acknowledged writes that a repeated or resumed migration would discard. Whatever cannot be traced to the
  * source counts as such a write.
  */
-import { toBinaryString } from "../../base/bytes";
-import { hexId, type LeaseId, type Revision } from "../../base/ids";
-import { plural, shortened } from "../../base/text/format";
+import { toBinaryString } from "../base/bytes";
+import { hexId, type LeaseId, type Revision } from "../base/ids";
+import { plural, shortened } from "../base/text/format";
 import { differences } from "./etcd-target";
 import { readHistory } from "./follower";
 import { markedValues } from "./marks";

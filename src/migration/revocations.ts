@@ -1,5 +1,5 @@
 /** What the source's certificate revocations will mean on the target. The preview reports it. */
-import { droppedRevocationsWarning } from "../../state/auth/restored-access";
+import { droppedRevocationsWarning } from "../state/auth/restored-access";
 
 /** The credential generation of each user name that was ever revoked or deleted. */
 export type Generations = ReadonlyMap<string, number>;

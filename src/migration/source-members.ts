@@ -2,13 +2,13 @@
  * Compares the members of the source, because the copy and its verification may both read a corrupt one. It compares
  * pages of keys and snapshots: HashKV would stall etcd's writers, and differs between its versions.
  */
-import { messageOf } from "../../base/errors";
-import { hexId, type MemberId, type Revision } from "../../base/ids";
-import { isLoopbackUrl } from "../../base/net/loopback";
-import { type RequestOf, type ResponseOf, wasRefused } from "../../client/grpc-client";
-import { isSecure } from "../../client/server-address";
-import { keysAt } from "../../storage/etcd-files/corruption";
-import type { EtcdDatabase } from "../../storage/etcd-files/database";
+import { messageOf } from "../base/errors";
+import { hexId, type MemberId, type Revision } from "../base/ids";
+import { isLoopbackUrl } from "../base/net/loopback";
+import { type RequestOf, type ResponseOf, wasRefused } from "../client/grpc-client";
+import { isSecure } from "../client/server-address";
+import { keysAt } from "../storage/etcd-files/corruption";
+import type { EtcdDatabase } from "../storage/etcd-files/database";
 import { keyText } from "./losses";
 import { callTimeoutMs, Store } from "./store";
 

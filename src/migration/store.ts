@@ -6,19 +6,19 @@ import {
   type RequestOf,
   type ResponseOf,
   wasRefused,
-} from "../../client/grpc-client";
-import { isSecure } from "../../client/server-address";
-import { GrpcCode, messageOf, type RefusalName, StoreError } from "../../base/errors";
-import { hexId, type LeaseId, type Revision } from "../../base/ids";
-import { freezeMemberId } from "../../base/domain/migration-freeze";
-import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+} from "../client/grpc-client";
+import { isSecure } from "../client/server-address";
+import { GrpcCode, messageOf, type RefusalName, StoreError } from "../base/errors";
+import { hexId, type LeaseId, type Revision } from "../base/ids";
+import { freezeMemberId } from "../base/domain/migration-freeze";
+import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
   AlarmType,
   type ResponseHeader,
-} from "../../proto/gen/etcd/rpc_pb";
-import type { Clock } from "../../base/ports";
-import { leaseTtlSecondsMax } from "../../base/limits";
+} from "../proto/gen/etcd/rpc_pb";
+import type { Clock } from "../base/ports";
+import { leaseTtlSecondsMax } from "../base/limits";
 import { mayBeMark } from "./marks";
 import { sleep, type StoreClient, systemPorts } from "./ports";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { systemClock } from "../../base/system";
+import { systemClock } from "../base/system";
 import { LiveMigration } from "./live-migration";
 import type { Store } from "./store";
 import type { Display, Target } from "./target";

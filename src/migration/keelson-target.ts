@@ -1,12 +1,12 @@
 /** A Keelson cluster as a migration target. The source's revisions and history are preserved (`state/migration.ts`). */
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import { toBinaryString } from "../../base/bytes";
-import type { ClusterId, LeaseId, Revision } from "../../base/ids";
-import { leaseTtlSecondsMax } from "../../base/limits";
-import { MoveBatchSchema, type MoveInResponse } from "../../proto/gen/keelson/move_pb";
-import type { AuthContents } from "../../state/auth/auth-table";
-import { encodeInt64 } from "../../proto/wire";
-import { encodeRecord, encodeTombstone, parseRecord } from "../../state/mvcc/record";
+import { toBinaryString } from "../base/bytes";
+import type { ClusterId, LeaseId, Revision } from "../base/ids";
+import { leaseTtlSecondsMax } from "../base/limits";
+import { MoveBatchSchema, type MoveInResponse } from "../proto/gen/keelson/move_pb";
+import type { AuthContents } from "../state/auth/auth-table";
+import { encodeInt64 } from "../proto/wire";
+import { encodeRecord, encodeTombstone, parseRecord } from "../state/mvcc/record";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 import { mayBeMark } from "./marks";

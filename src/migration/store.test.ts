@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { VirtualClock } from "../../../test/sim/clock";
-import { Unreachable } from "../../client/grpc-client";
+import { VirtualClock } from "../../test/sim/clock";
+import { Unreachable } from "../client/grpc-client";
 import type { StoreClient } from "./ports";
 import { Store } from "./store";
 

@@ -2,7 +2,7 @@
  * What a target that is written through etcd's API remembers of a migration. Each fact is in the id of a lease that
  * never expires, because unlike a key, a lease consumes no revision and changes no hash.
  */
-import type { ClusterId, LeaseId } from "../../base/ids";
+import type { ClusterId, LeaseId } from "../base/ids";
 
 /**
  * - "source": the cluster that was migrated. This is the only mark that remains after the cut-over.

@@ -1,30 +1,28 @@
 /** What a live migration will change, and what it will not copy. It is reported before anything is written. */
-import { bytesOf, plural, shortened, written } from "../../base/text/format";
-import { isSecure } from "../../client/server-address";
-import { rootName } from "../../state/auth/auth-table";
-import { safe } from "../inspect/screen";
+import { bytesOf, plural, shortened, written } from "../base/text/format";
+import { isSecure } from "../client/server-address";
+import { rootName } from "../state/auth/auth-table";
 import type { TargetChoice } from "./choose-target";
 import type { Store } from "./store";
 
-const labels = {
-  notCopied: "Not copied",
-  source: "Source",
-  notCompared: "Not compared",
-  target: "Target",
-  discards: "Discards",
-  space: "Space",
-  requestLimit: "Request limit",
-  quotas: "Quotas",
-  freeze: "Freeze",
-  tls: "TLS",
-  logins: "Logins",
-  rootPassword: "Root password",
-  revocations: "Revocations",
-  setupFile: "Setup file",
-  backups: "Backups",
-} as const;
+type Topic =
+  | "notCopied"
+  | "source"
+  | "notCompared"
+  | "target"
+  | "discards"
+  | "space"
+  | "requestLimit"
+  | "quotas"
+  | "freeze"
+  | "tls"
+  | "logins"
+  | "rootPassword"
+  | "revocations"
+  | "setupFile"
+  | "backups";
 
-export type Report = { readonly [Name in keyof typeof labels]?: string | undefined };
+export type Report = { readonly [Name in Topic]?: string | undefined };
 type Side = Awaited<ReturnType<typeof inspect>>;
 
 export const missingLogin =
@@ -75,13 +73,6 @@ export async function reportOn(
       ? `the target keeps its schedule and its backups${choice.resets ? ", and starts a new series" : ""}; run keelson backup now after the cut-over`
       : undefined,
   };
-}
-
-export function reportLines(report: Report): string[] {
-  return Object.entries(labels).flatMap(([name, label]) => {
-    const text = report[name as keyof Report];
-    return text === undefined ? [] : safe(`${label}: ${text}`);
-  });
 }
 
 function notCopied({ keelson, status }: Side): string {

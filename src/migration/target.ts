@@ -1,8 +1,8 @@
 /** The interface of a migration's target cluster. */
-import type { LeaseId, Revision } from "../../base/ids";
-import type { AuthContents } from "../../state/auth/auth-table";
-import type { EtcdDatabase, EtcdRow } from "../../storage/etcd-files/database";
-import type { Progress } from "../../storage/snapshot-file";
+import type { LeaseId, Revision } from "../base/ids";
+import type { AuthContents } from "../state/auth/auth-table";
+import type { EtcdDatabase, EtcdRow } from "../storage/etcd-files/database";
+import type { Progress } from "../storage/snapshot-file";
 import type { Changes } from "./follower";
 import type { LeaseTtls } from "./source";
 

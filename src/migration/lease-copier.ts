@@ -1,6 +1,6 @@
 /** Keeps the target's leases equal to the source's. Reading a TTL takes one request, so as few as possible are read. */
-import { toBinaryString } from "../../base/bytes";
-import type { LeaseId } from "../../base/ids";
+import { toBinaryString } from "../base/bytes";
+import type { LeaseId } from "../base/ids";
 import type { Changes } from "./follower";
 import { ttlsOf } from "./source";
 import type { Store } from "./store";

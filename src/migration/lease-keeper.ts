@@ -2,8 +2,8 @@
  * During a migration, clients renew their leases only on the source cluster. So this module grants the same leases on
  * the target cluster, and keeps them alive there.
  */
-import { plural } from "../../base/text/format";
-import type { LeaseId } from "../../base/ids";
+import { plural } from "../base/text/format";
+import type { LeaseId } from "../base/ids";
 import type { LeaseTtls } from "./source";
 import { ignoring, inParallel, type Store } from "./store";
 

@@ -1,13 +1,9 @@
 /** `--reset-target`: blocks writes to a Keelson target, saves it, and replaces its store with an empty one. */
-import { resolve } from "node:path";
-import { messageOf } from "../../base/errors";
-import type { ClusterId, Revision } from "../../base/ids";
-import { resetSourceId } from "../../state/migration";
-import { checkSnapshot, half } from "../../storage/snapshot-file";
-import { PartialFile } from "../snapshot/partial-file";
+import { messageOf } from "../base/errors";
+import type { ClusterId, Revision } from "../base/ids";
+import { resetSourceId } from "../state/migration";
 import { type BatchLimits, KeelsonTarget } from "./keelson-target";
 import { timeout } from "./ports";
-import { snapshotPieces } from "./source";
 import { callTimeoutMs, type Store } from "./store";
 import type { Display } from "./target";
 
@@ -43,26 +39,4 @@ export async function resetTarget(
       : "The target may be read-only; run the same command to continue";
     throw new Error(`${messageOf(error)}. ${outcome}`, { cause: error });
   }
-}
-
-/** Writes a verified snapshot that only its owner can read to the current directory. Returns its path. */
-export async function saveTarget(store: Store, revision: Revision, display: Display): Promise<string> {
-  const path = resolve(`keelson-target-${new Date().toISOString().replaceAll(/[-:]/g, "")}.db`);
-  try {
-    using file = new PartialFile(path);
-    const saved = await display.during(
-      "saving the target, which rejects writes from now on",
-      async (progress) => {
-        for await (const piece of snapshotPieces(store, half(progress, 0))) file.append(piece);
-        return checkSnapshot(file.path, half(progress, 1));
-      },
-    );
-    if (saved.revision !== revision)
-      throw new Error(`the snapshot has revision ${saved.revision} instead of ${revision}`);
-    file.commit();
-  } catch (error) {
-    throw new Error(`cannot save the target to ${path}: ${messageOf(error)}`, { cause: error });
-  }
-  display.say(`saved and verified ${path} (not encrypted); keelson restore --file restores it`);
-  return path;
 }

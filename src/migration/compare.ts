@@ -2,8 +2,8 @@
  * Compares source and target: all data once, at a fixed revision, and from then on only the later changes. So the
  * comparison at the cut-over does not depend on the size of the store.
  */
-import { messageOf } from "../../base/errors";
-import type { Revision } from "../../base/ids";
+import { messageOf } from "../base/errors";
+import type { Revision } from "../base/ids";
 import { hashOfChanges } from "./hash-changes";
 import { hashOfSnapshot } from "./hash-snapshot";
 import { type Member, sleep } from "./ports";

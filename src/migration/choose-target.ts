@@ -1,9 +1,9 @@
 /** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
 import { randomInt } from "node:crypto";
-import { plural } from "../../base/text/format";
-import { hexId, type Revision } from "../../base/ids";
-import { rootName } from "../../state/auth/auth-table";
-import { resetSourceId } from "../../state/migration";
+import { plural } from "../base/text/format";
+import { hexId, type Revision } from "../base/ids";
+import { rootName } from "../state/auth/auth-table";
+import { resetSourceId } from "../state/migration";
 import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
 import { type BatchLimits, KeelsonTarget } from "./keelson-target";

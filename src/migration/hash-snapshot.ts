@@ -1,9 +1,9 @@
 /** Computes the source's HashKV from its snapshot, because an etcd member applies no writes while it hashes. */
-import { crc32c } from "../../base/checksum";
-import { parseRecord } from "../../state/mvcc/record";
-import { RevisionHash } from "../../state/mvcc/revision-hash";
-import { buckets } from "../../storage/etcd-files/buckets";
-import type { EtcdRow } from "../../storage/etcd-files/database";
+import { crc32c } from "../base/checksum";
+import { parseRecord } from "../state/mvcc/record";
+import { RevisionHash } from "../state/mvcc/revision-hash";
+import { buckets } from "../storage/etcd-files/buckets";
+import type { EtcdRow } from "../storage/etcd-files/database";
 import type { SourceSnapshot } from "./target";
 
 const sliceRows = 2_000;

@@ -4,12 +4,12 @@
  * as one request.
  */
 import { randomInt } from "node:crypto";
-import { compareBytes, toBinaryString } from "../../base/bytes";
-import { wasRefused } from "../../client/grpc-client";
-import type { ClusterId, LeaseId, Revision } from "../../base/ids";
-import { leaseTtlSecondsMax } from "../../base/limits";
-import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import type { AuthContents } from "../../state/auth/auth-table";
+import { compareBytes, toBinaryString } from "../base/bytes";
+import { wasRefused } from "../client/grpc-client";
+import type { ClusterId, LeaseId, Revision } from "../base/ids";
+import { leaseTtlSecondsMax } from "../base/limits";
+import type { KeyValue } from "../proto/gen/etcd/kv_pb";
+import type { AuthContents } from "../state/auth/auth-table";
 import { replaceUsers } from "./etcd-users";
 import { type Changes, readHistory } from "./follower";
 import { LeaseKeeper } from "./lease-keeper";

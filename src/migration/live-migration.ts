@@ -1,12 +1,12 @@
 /** A live migration between two clusters: copies the data, follows new writes, cuts over and compares hashes. */
-import { wasRefused } from "../../client/grpc-client";
-import { messageOf } from "../../base/errors";
-import { countOf } from "../../base/text/format";
-import type { Revision } from "../../base/ids";
-import type { AuthContents } from "../../state/auth/auth-table";
-import { droppedRevocationsWarning, revocationsText } from "../../state/auth/restored-access";
-import type { Contents } from "../../storage/etcd-files/import";
-import type { Progress } from "../../storage/snapshot-file";
+import { wasRefused } from "../client/grpc-client";
+import { messageOf } from "../base/errors";
+import { countOf } from "../base/text/format";
+import type { Revision } from "../base/ids";
+import type { AuthContents } from "../state/auth/auth-table";
+import { droppedRevocationsWarning, revocationsText } from "../state/auth/restored-access";
+import type { Contents } from "../storage/etcd-files/import";
+import type { Progress } from "../storage/snapshot-file";
 import { Comparer, type Comparison, HashesDiffer } from "./compare";
 import { FellBehind, Follower } from "./follower";
 import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";

@@ -1,6 +1,6 @@
 /** Which users and roles a target gets from a source, and how they differ from those that it has. */
-import { shortened } from "../../base/text/format";
-import { type AuthContents, rootName } from "../../state/auth/auth-table";
+import { shortened } from "../base/text/format";
+import { type AuthContents, rootName } from "../state/auth/auth-table";
 import { nameOf, textOf } from "./etcd-users";
 import { type Loss, lossOf } from "./losses";
 
