@@ -18,6 +18,13 @@ export class HashesDiffer extends Error {
   override readonly name = "HashesDiffer";
 }
 
+function mismatch(revision: Revision, where: string, own: unknown, wanted: unknown): HashesDiffer {
+  return new HashesDiffer(
+    `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
+      "target. Migrate again to a new target, and make sure that no other client writes to it",
+  );
+}
+
 /** Computes one SHA-256 over all keys, with their values and leases. `withRevisions` also includes their revisions. */
 export async function hashOfKeys(
   store: Store,
@@ -196,37 +203,44 @@ export class Comparer {
   }
 
   async #compareAll(): Promise<Proof | undefined> {
-    const { source, store, target, display } = this;
+    const { source, target, display } = this;
     const { revision } = target;
-    const differ = (where: string, own: unknown, wanted: unknown) =>
-      new HashesDiffer(
-        `the hashes differ at revision ${revision}: ${String(wanted)} at the source, ${String(own)} at ${where}. Do not use the ` +
-          "target. Migrate again to a new target, and make sure that no other client writes to it",
-      );
     this.#unreachable.clear();
     if (target.isExact) {
       display.say(`comparing hashkv at revision ${revision}`);
       const wanted = await hashKvAt(source, revision);
       if (wanted === undefined) return undefined;
-      const { hash, compactedRevision } = wanted;
-      if (compactedRevision > 0) await target.compact(compactedRevision);
-      // Skips target members that have compacted further than the source, because their HashKV covers less history.
-      const hashes = (await this.#hashesOfMembers()).filter(
-        (own) => own.compactRevision <= compactedRevision,
-      );
-      const other = hashes.find((own) => own.hash !== hash);
-      if (other !== undefined) throw differ(other.endpoint, other.hash, hash);
-      const members = hashes.map(({ endpoint }) => endpoint);
-      if (members.length > 0)
-        return {
-          comparison: "hashkv",
-          revision,
-          ownRevision: revision,
-          members,
-          hash: String(hash),
-          compactedRevision,
-        };
+      const proof = await this.#compareHashKv(revision, wanted.hash, wanted.compactedRevision);
+      if (proof !== undefined) return proof;
     }
+    return this.#compareKeys(revision);
+  }
+
+  /** Returns undefined if no member of the target has a hash that can be compared with the source's. */
+  async #compareHashKv(
+    revision: Revision,
+    hash: number,
+    compactedRevision: Revision,
+  ): Promise<Proof | undefined> {
+    if (compactedRevision > 0) await this.target.compact(compactedRevision);
+    // Skips target members that have compacted further than the source, because their HashKV covers less history.
+    const hashes = (await this.#hashesOfMembers()).filter((own) => own.compactRevision <= compactedRevision);
+    if (hashes.length === 0) return undefined;
+    const other = hashes.find((own) => own.hash !== hash);
+    if (other !== undefined) throw mismatch(revision, other.endpoint, other.hash, hash);
+    const members = hashes.map(({ endpoint }) => endpoint);
+    return {
+      comparison: "hashkv",
+      revision,
+      ownRevision: revision,
+      members,
+      hash: String(hash),
+      compactedRevision,
+    };
+  }
+
+  async #compareKeys(revision: Revision): Promise<Proof> {
+    const { source, store, display } = this;
     const [total, ownRevision] = [await store.count(), await store.revision()];
     const [hash, own] = await display.during(
       `comparing keys, values and leases at revision ${revision}`,
@@ -237,7 +251,7 @@ export class Comparer {
         ]),
       "keys",
     );
-    if (own !== hash) throw differ("the target", own, hash);
+    if (own !== hash) throw mismatch(revision, "the target", own, hash);
     return { comparison: "keys", hash, revision, ownRevision, members: [] };
   }
 

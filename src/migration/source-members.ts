@@ -3,7 +3,7 @@
  * pages of keys and snapshots: HashKV would stall etcd's writers, and differs between its versions.
  */
 import { messageOf } from "../base/errors";
-import { hexId, type MemberId, type Revision } from "../base/ids";
+import { type ClusterId, hexId, type MemberId, type Revision } from "../base/ids";
 import { isLoopbackUrl } from "../base/net/loopback";
 import { type RequestOf, type ResponseOf, wasRefused } from "../client/grpc-client";
 import { isSecure } from "../client/server-address";
@@ -21,14 +21,14 @@ type Facts = Map<string, unknown>;
 const corrupt = (finding: string) =>
   new Error(`--from: the source is corrupt: ${finding}. Remove or replace the corrupt member first`);
 
-/** Pass `compare` to {@link Store.keys}. Afterwards, `skipped` describes the members that were not compared in full. */
-export async function memberComparisonOf(source: Store) {
+/** Finds a URL at which each member answers, among the given endpoints and those that the voters advertise. */
+async function reachableUrls(
+  source: Store,
+  clusterId: ClusterId,
+  voters: ResponseOf<"memberList">["members"],
+): Promise<Map<MemberId, string>> {
   const { client, signal } = source;
   const given = source.options.endpoints;
-  const { header, members } = await source.call("memberList", {});
-  const nameOf = (id: MemberId): string => members.find(({ ID }) => ID === id)?.name || hexId(id);
-  // A learner serves neither snapshots nor linearizable reads.
-  const voters = members.filter(({ isLearner }) => !isLearner);
   // Credentials must not travel unencrypted, or go to a local server that merely has a member's loopback URL.
   const advertised = voters
     .flatMap(({ clientURLs }) => clientURLs)
@@ -39,9 +39,20 @@ export async function memberComparisonOf(source: Store) {
   await Promise.allSettled(
     Array.from(new Set(voters.length > 1 ? [...given, ...advertised] : given), async (url) => {
       const own = (await client.at(url).call("status", {}, { signal, timeoutMs: probeTimeoutMs })).header!;
-      if (own.clusterId === header!.clusterId) urls.set(own.memberId, url);
+      if (own.clusterId === clusterId) urls.set(own.memberId, url);
     }),
   );
+  return urls;
+}
+
+/** Pass `compare` to {@link Store.keys}. Afterwards, `skipped` describes the members that were not compared in full. */
+export async function memberComparisonOf(source: Store) {
+  const { client, signal } = source;
+  const { header, members } = await source.call("memberList", {});
+  const nameOf = (id: MemberId): string => members.find(({ ID }) => ID === id)?.name || hexId(id);
+  // A learner serves neither snapshots nor linearizable reads.
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const urls = await reachableUrls(source, header!.clusterId, voters);
   const skipped = voters.filter(({ ID }) => !urls.has(ID)).map(({ ID }) => `${nameOf(ID)} (unreachable)`);
   function skip(id: MemberId, error: unknown): [] {
     urls.delete(id);
@@ -73,16 +84,27 @@ export async function memberComparisonOf(source: Store) {
       throw corrupt(`member ${nameOf(memberId)} differs from ${found.join(", and from ")}`);
   }
 
+  /** A member that fails is removed from `urls`, so the results are in the order of the remaining ones. */
+  async function readEach(read: (member: Store) => Promise<Facts>): Promise<Facts[]> {
+    const all: Facts[] = [];
+    for (const [id, url] of urls) {
+      using member = new Store(source.flag, { ...source.options, endpoints: [url] }, signal);
+      try {
+        all.push(await read(member));
+      } catch (error) {
+        skip(id, error);
+      }
+    }
+    return all;
+  }
+
   /** Clients make changes between the reads, so a difference counts only if the next round finds exactly the same. */
   async function compareFacts(read: (member: Store) => Promise<Facts>): Promise<void> {
     let doubts: Facts | undefined;
     for (let round = 0; urls.size > 1 && doubts?.size !== 0; round++) {
       if (round === roundsMax) return void skipped.push(`(${[...doubts!.keys()][0]} kept changing)`);
-      const [all, earlier] = [[] as Facts[], doubts];
-      for (const [id, url] of urls) {
-        using member = new Store(source.flag, { ...source.options, endpoints: [url] }, signal);
-        all.push(...[await read(member).catch((error: unknown) => skip(id, error))].flat());
-      }
+      const earlier = doubts;
+      const all = await readEach(read);
       doubts = new Map();
       for (const name of earlier?.keys() ?? new Set(all.flatMap((facts) => [...facts.keys()]))) {
         const values = all.map((facts) => facts.get(name));

@@ -1,5 +1,5 @@
 /** The command `keelson migrate`: its flags, signals and output. */
-import { readFileSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClientOptions } from "../../client/grpc-client";
@@ -35,6 +35,7 @@ import { printFacts, progressOf, reportFlags } from "../framework/report";
 import { keyFlags, masterKeysOf } from "../key-flags";
 import { memberFlags, newMemberOf } from "../snapshot/member-flags";
 import { checkVariables } from "../variable-conflicts";
+import { onEnter } from "./enter-key";
 import { migrateDirectory } from "./from-directory";
 import { reportLines } from "./report-lines";
 import { saveTarget } from "./save-target";
@@ -344,29 +345,6 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   opened.dispose();
   say("migration complete: the hashes match. Point the clients at the target");
   printFacts(flags, { ...result, hash: await migration.finalHash(), sourceFrozen, savedTarget });
-}
-
-/** For this long after the cut-over prompt, terminal input is ignored. This discards earlier keystrokes. */
-const typedAheadMs = 300;
-
-/** Calls `listener` for a line on standard input. The returned function stops reading. */
-function onEnter(listener: () => void): () => void {
-  const { stdin } = process;
-  const fromMs = stdin.isTTY ? performance.now() + typedAheadMs : 0;
-  if (stdin.isTTY && process.platform === "linux" && !isInForeground()) return () => {};
-  stdin
-    .on("error", () => {})
-    .on("data", (data: Buffer) => data.includes("\n") && performance.now() >= fromMs && listener());
-  return () => void stdin.destroy();
-}
-
-/** Whether this process is in the foreground. A background job is suspended if it reads the terminal. */
-function isInForeground(): boolean {
-  const [, , group, , , foregroundGroup] = readFileSync("/proc/self/stat", "utf8")
-    .split(") ")
-    .at(-1)!
-    .split(" ");
-  return group === foregroundGroup || foregroundGroup === "-1";
 }
 
 async function release(call: MigrateCall): Promise<void> {
