@@ -1,14 +1,12 @@
-/** Everything that is checked before a live migration writes. `--dry-run` is a run that stops after these checks. */
+/** Gathers the facts for `check-rules.ts` before a migration writes. `--dry-run` is a run that stops after these checks. */
 import { randomBytes } from "node:crypto";
-import { countOf, shortened } from "../base/text/format";
 import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { type AuthContents, rootName } from "../state/auth/auth-table";
 import type { EtcdDatabase } from "../storage/etcd-files/database";
+import { type CheckFacts, type EarlierFacts, findingsOf, type KeySize, startRefusal } from "./check-rules";
 import type { TargetChoice } from "./choose-target";
-import { nameOf, noPasswordImport } from "./etcd-users";
-import { accessChanges, frozenAccessLoss, withAuthOf } from "./kept-auth";
-import { keyText, type Loss, lossOf, refusalOf } from "./losses";
-import { missingLogin, type Report, reportOn } from "./report";
+import { keyText } from "./losses";
+import { type Report, reportOn } from "./report";
 import { type Generations, revocationsReport } from "./revocations";
 import { hasSameAuth } from "./source";
 import { memberComparisonOf } from "./source-members";
@@ -30,65 +28,84 @@ export async function checkMigration(
   options: CheckOptions,
 ): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
   await source.requireIntact();
-  const sizes = choice.refusal === undefined ? await scanSource(source, store, options) : undefined;
-  const report = await reportOn(source, store, choice, sizes?.totalBytes ?? 0);
-  if (sizes === undefined) return { report, refusal: choice.refusal };
-  const hasAccounts = choice.earlier?.hasSourceUsers || !(await hasSameAuth(source, undefined));
-  // Only a download shows whether --work-dir is large enough, because Keelson's snapshot is larger than its database.
-  const snapshot = hasAccounts || choice.takesRecords ? await options.sourceSnapshot() : undefined;
-  const auth = hasAccounts ? snapshot?.auth() : undefined;
-  const own = auth && choice.earlier && (await options.targetAuth());
-  const isUnguarded = auth !== undefined && (await source.hasWeakFreeze()) && (await source.isFrozen());
-  const losses = [
-    await lossOnTarget(store, choice, own && !isUnguarded ? accessChanges(own, auth) : []),
-    own && isUnguarded ? frozenAccessLoss(own, auth) : undefined,
-  ].filter((loss) => loss !== undefined);
-  const requestLimit = await exceededRequestLimit(store, sizes);
-  const existing = auth && !choice.takesRecords ? (own ?? (await options.targetAuth())) : undefined;
-  const withPassword = new Set(
-    auth &&
-      withAuthOf(existing, auth)
-        .users.filter((user) => user.password.length > 0)
-        .map(nameOf),
-  );
-  const locked = existing?.users.find((user) => user.options?.noPassword && withPassword.has(nameOf(user)));
-  const generations = snapshot?.generations();
-  const revocations = generations?.size
-    ? revocationsReport(
-        generations,
-        hasAccounts && choice.takesRecords ? await generationsOfTarget(store, options) : undefined,
-      )
-    : undefined;
-  const refusals = [
-    (await store.call("alarm", {})).alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE) &&
-      "--to: the target has a NOSPACE alarm; free space or raise --quota-backend-bytes, then disarm the alarm",
-    locked &&
-      `--to: user ${keyText(locked.name)} was created with --no-password, so it cannot get the source's password; delete it on the target`,
-    existing &&
-      (await store.callIfKnown("authStatus", {})) === undefined &&
-      accessChanges(existing, auth!).length > 0 &&
-      noPasswordImport,
-    auth?.enabled && !(await canLogIn(store, auth)) && missingLogin,
-    isUnguarded &&
-      (own === undefined || (auth.enabled && !own.enabled)) &&
-      "--from: the source is frozen, so this etcd version lets any client change users and roles; unfreeze it with keelson ctl alarm disarm, and review them",
-    requestLimit && !choice.takesRecords && `--to: ${requestLimit}`,
-    ...losses.map((loss) => refusalOf(loss, options.discards)),
-  ];
+  if (choice.refusal !== undefined)
+    return { report: await reportOn(source, store, choice, 0), refusal: choice.refusal };
+  const scan = await scanSource(source, store, options);
+  const report = await reportOn(source, store, choice, scan.totalBytes);
+  const { facts, revocations } = await gatherFacts(source, store, choice, scan.largestKey, options);
+  const { discards, ...findings } = findingsOf(facts);
   return {
-    report: {
-      ...report,
-      ...(isUnguarded && {
-        logins: "not copied from a frozen source of this version",
-        rootPassword: undefined,
-      }),
-      requestLimit,
-      ...sizes.report,
-      revocations,
-      discards: losses.map(({ text, code }) => `${text} (--discard ${code})`).join("; ") || undefined,
-    },
-    refusal: refusals.find((refusal) => typeof refusal === "string"),
+    // This is the order of the fields in the JSON output.
+    report: { ...report, ...findings, ...scan.report, revocations, discards },
+    refusal: startRefusal(facts),
   };
+}
+
+async function gatherFacts(
+  source: Store,
+  store: Store,
+  choice: TargetChoice,
+  largestKey: KeySize,
+  options: CheckOptions,
+): Promise<{ readonly facts: CheckFacts; readonly revocations: string | undefined }> {
+  const takesRecords = choice.takesRecords === true;
+  const { snapshot, auth } = await readSource(source, choice, options);
+  const copiesUsers = auth !== undefined;
+  const copiesUsersThroughApi = copiesUsers && !takesRecords;
+  let targetAuth = copiesUsers && choice.earlier ? await options.targetAuth() : undefined;
+  const isSourceUnguarded = copiesUsers && (await source.hasWeakFreeze()) && (await source.isFrozen());
+  const earlier = await earlierFacts(store, choice);
+  const oversizedKey = (await exceedsRequestLimit(store, largestKey.bytes)) ? largestKey : undefined;
+  if (copiesUsersThroughApi) targetAuth ??= await options.targetAuth();
+  const revocations = await revocationsIn(snapshot, store, copiesUsers && takesRecords, options);
+  const { alarms } = await store.call("alarm", {});
+  const facts: CheckFacts = {
+    takesRecords,
+    hasNoSpaceAlarm: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
+    oversizedKey,
+    access: auth && {
+      source: auth,
+      target: targetAuth,
+      isSourceUnguarded,
+      isTargetEtcd34: copiesUsersThroughApi && (await store.callIfKnown("authStatus", {})) === undefined,
+      lacksRootLogin: auth.enabled && !(await canLogIn(store, auth)),
+    },
+    earlier,
+    discards: options.discards,
+  };
+  return { facts, revocations };
+}
+
+/** The result has no `auth` if the target keeps its own users. */
+async function readSource(
+  source: Store,
+  { earlier, takesRecords }: TargetChoice,
+  options: CheckOptions,
+): Promise<{ readonly snapshot?: SourceSnapshot; readonly auth?: AuthContents }> {
+  const hasAccounts = earlier?.hasSourceUsers || !(await hasSameAuth(source, undefined));
+  if (hasAccounts) {
+    const snapshot = await options.sourceSnapshot();
+    return { snapshot, auth: snapshot.auth() };
+  }
+  // Only a download shows whether --work-dir is large enough, because Keelson's snapshot is larger than its database.
+  return takesRecords ? { snapshot: await options.sourceSnapshot() } : {};
+}
+
+async function earlierFacts(store: Store, { earlier }: TargetChoice): Promise<EarlierFacts | undefined> {
+  if (earlier === undefined) return undefined;
+  return { ...earlier, authRevision: await store.authRevision(), lostData: await earlier.lostData() };
+}
+
+/** Revocations are copied only as part of an import of users. */
+async function revocationsIn(
+  snapshot: SourceSnapshot | undefined,
+  store: Store,
+  importsUsers: boolean,
+  options: CheckOptions,
+): Promise<string | undefined> {
+  const generations = snapshot?.generations();
+  if (!generations?.size) return undefined;
+  return revocationsReport(generations, importsUsers ? await generationsOfTarget(store, options) : undefined);
 }
 
 /** Undefined if the target's feature level is too low to store credential generations. */
@@ -101,23 +118,7 @@ async function generationsOfTarget(
   return own.generations();
 }
 
-async function lossOnTarget(
-  store: Store,
-  { earlier }: TargetChoice,
-  access: readonly string[],
-): Promise<Loss | undefined> {
-  if (earlier === undefined) return undefined;
-  const authRevision = await store.authRevision();
-  const lost = [
-    ...(await earlier.lostData()),
-    ...(earlier.authRevisions.includes(authRevision) ? [] : access),
-  ];
-  if (lost.length === 0) return undefined;
-  const text = `${earlier.text}, and clients may have changed the target since. This run would replace or delete ${shortened(lost.join("; "), 400)}`;
-  return lossOf(text, lost, earlier.position, authRevision);
-}
-
-/** Whether the command is still root on the target once that has the source's users. */
+/** Whether this run is still root on the target once that has the source's users. */
 async function canLogIn(store: Store, { users }: AuthContents): Promise<boolean> {
   if (store.logins.length === 0) return store.hasCredentials;
   for (const { name, password } of store.logins) {
@@ -129,18 +130,28 @@ async function canLogIn(store: Store, { users }: AuthContents): Promise<boolean>
   return false;
 }
 
-/** Finds the name and size of the largest key, and the uncompressed size of all. Rejects if the source's members differ. */
-async function scanSource(source: Store, store: Store, { snapshotOf }: CheckOptions) {
+interface SourceScan {
+  readonly largestKey: KeySize;
+  /** The uncompressed size of all keys and values. */
+  readonly totalBytes: number;
+  readonly report: Report;
+}
+
+/** Reads all keys of the source. Rejects if its members differ. */
+async function scanSource(source: Store, store: Store, { snapshotOf }: CheckOptions): Promise<SourceScan> {
   const { compare, compareRest, skipped } = await memberComparisonOf(source);
   const settings = (await store.callIfKnown("moveIn", {}))?.settings;
   const quotas = settings?.prefixQuotas.map((limit) => ({ ...limit, used: 0 })) ?? [];
-  let [name, bytes, totalBytes] = ["", 0, 0];
+  let largestKey: KeySize = { name: "", bytes: 0 };
+  let totalBytes = 0;
   for await (const { key, value } of source.keys(0, false, compare)) {
-    for (const quota of quotas)
-      if (quota.prefix.every((byte, at) => byte === key[at]))
-        quota.used += quota.unit === "keys" ? 1 : key.length + value.length;
-    totalBytes += key.length + value.length;
-    if (key.length + value.length > bytes) [name, bytes] = [keyText(key), key.length + value.length];
+    const bytes = key.length + value.length;
+    for (const quota of quotas) {
+      const hasPrefix = quota.prefix.every((byte, at) => byte === key[at]);
+      if (hasPrefix) quota.used += quota.unit === "keys" ? 1 : bytes;
+    }
+    totalBytes += bytes;
+    if (bytes > largestKey.bytes) largestKey = { name: keyText(key), bytes };
   }
   // The run that froze the source has compared it, and clients are waiting now.
   if (!(await source.isFrozen())) await compareRest(snapshotOf);
@@ -155,19 +166,15 @@ async function scanSource(source: Store, store: Store, { snapshotOf }: CheckOpti
       notCompared: `the source's members ${skipped.join(", ")}, so corrupt data may go unnoticed; list all members in --from`,
     }),
   };
-  return { name, bytes, totalBytes, report };
+  return { largestKey, totalBytes, report };
 }
 
-/** etcd does not report its request limit. So this sends a put of the largest key's size, which cannot take effect. */
-async function exceededRequestLimit(
-  store: Store,
-  { name, bytes }: { name: string; bytes: number },
-): Promise<string | undefined> {
+/** etcd does not report its request limit. So this sends a put of the given size, which cannot take effect. */
+async function exceedsRequestLimit(store: Store, bytes: number): Promise<boolean> {
   // `ignoreLease` requires that the key exists, and takes two bytes.
   const key = randomBytes(16);
   const value = new Uint8Array(Math.max(0, bytes - key.length - 2));
   const error = await store.call("put", { key, value, ignoreLease: true }).catch((thrown: unknown) => thrown);
   if (isTransient(error)) throw error;
-  if (!isTooLarge(error)) return undefined;
-  return `the largest key, ${name} (${countOf(bytes)} bytes with its value), exceeds the target's --max-request-bytes, so clients cannot write it there; set that flag as on the source`;
+  return isTooLarge(error);
 }

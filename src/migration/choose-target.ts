@@ -1,28 +1,30 @@
-/** Selects how to write to the migration target. Refuses a target whose own data would be lost. */
+/** Examines the target of a migration, and opens it in the way that `target-rules.ts` selects. */
 import { randomInt } from "node:crypto";
+import { assert } from "../base/assert";
+import type { ClusterId, Revision } from "../base/ids";
 import { plural } from "../base/text/format";
-import { hexId, type Revision } from "../base/ids";
 import { rootName } from "../state/auth/auth-table";
-import { resetSourceId } from "../state/migration";
 import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
 import { type BatchLimits, KeelsonTarget } from "./keelson-target";
 import { isCopyOf, lostKeys, lostLeases } from "./losses";
-import { markId, markedValues, unfinishedMarkOf } from "./marks";
+import { unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
 import { ignoring, type Store } from "./store";
 import { changedAfterChecks, type Display, type Target } from "./target";
+import {
+  clustersRefusal,
+  type CostlyFacts,
+  type EarlierMigration,
+  earlierMigrationOf,
+  isImporting,
+  mayHaveOwnKeys,
+  planTarget,
+  type TargetFacts,
+  type TargetPlan,
+} from "./target-rules";
 
-/** A migration that the target remembers. */
-interface EarlierMigration {
-  readonly text: string;
-  /** Changes with each write of keys to the target. */
-  readonly position: string;
-  /** If the target has one of these auth revisions, only the migration has changed its users and roles. */
-  readonly authRevisions: readonly number[];
-  readonly isResumed: boolean;
-  /** The interrupted migration has replaced the users and roles. */
-  readonly hasSourceUsers: boolean;
+interface EarlierRun extends EarlierMigration {
   /** Describes the keys and leases that the new run would discard. */
   lostData(): Promise<string[]>;
 }
@@ -32,7 +34,7 @@ export interface TargetChoice {
   readonly resets: boolean;
   /** True if the target imports the records of a snapshot, to which its request limit does not apply. */
   readonly takesRecords?: boolean;
-  readonly earlier?: EarlierMigration | undefined;
+  readonly earlier?: EarlierRun | undefined;
   /** For the report. */
   readonly summary: string;
   /** Why the migration cannot start. */
@@ -51,126 +53,133 @@ interface TargetOptions {
 export async function chooseTarget(
   source: Store,
   store: Store,
-  { overwrites, save, display, limits }: TargetOptions,
+  options: TargetOptions,
 ): Promise<TargetChoice> {
+  const facts = await gatherFacts(source, store, options);
+  const plan = await planWith(source, store, facts);
+  if (plan.kind === "fail") throw new Error(plan.refusal);
+  const { summary } = plan;
+  const open = (): Promise<Target> => openTarget(source, store, facts, plan, options);
+  if (plan.kind === "refuse") return { summary, resets: false, refusal: plan.refusal, open };
+  const earlier = earlierMigrationOf(facts);
+  return {
+    summary,
+    resets: plan.kind === "reset",
+    takesRecords: plan.kind !== "write",
+    earlier: earlier && { ...earlier, lostData: () => lostData(source, store, facts, plan, earlier) },
+    open,
+  };
+}
+
+/** Rejects if the two clusters cannot be used at all. */
+async function gatherFacts(source: Store, store: Store, options: TargetOptions): Promise<TargetFacts> {
   // Only root may list users. So this checks that we have the root role on both clusters, before anything is written.
   for (const side of [source, store]) await side.call("userList", {});
-  const { clusterId } = (await source.call("status", {})).header!;
-  if (await store.isFrozen()) {
-    throw new Error(
-      "--to: the target was frozen by an earlier migration; make sure that no client uses it, then unfreeze it with keelson ctl alarm disarm",
-    );
-  }
-  if (clusterId === (await store.call("status", {})).header!.clusterId && (await isSame(source, store))) {
-    throw new Error("--from and --to are the same cluster");
-  }
-  const found = await store.callIfKnown("moveIn", {});
-  const revision = found === undefined ? await store.revision() : Number(found.revision);
-  const [mark, marks] = [unfinishedMarkOf(clusterId), await store.marks()];
-  const isSaving = found?.source === resetSourceId;
-  const isImporting = Boolean(found?.source) && !isSaving;
-  const leases = isImporting ? new Set() : await store.leaseIds();
-  const isResumed = isImporting || leases.has(mark);
-  // Releases up to 0.5.0 keep no record of a migration, but they count its steps.
-  const hasImported = found?.last ? found.last.source !== 0n : (found?.step ?? 0n) > (isSaving ? 1n : 0n);
-  const isRepeated = isResumed || hasImported || markedValues(marks, "source").length > 0;
-  const isFromSource = found?.last?.source === clusterId || marks.has(markId("source", clusterId));
-  const past = isResumed
-    ? "the migration was interrupted"
-    : `a migration${isFromSource ? " from this source" : ""} into the target has already ended`;
-  const earlier = (keys: () => Promise<string[]> | string[]): EarlierMigration | undefined =>
-    isRepeated
-      ? {
-          text: past,
-          position: `${clusterId} ${revision} ${found?.step}`,
-          authRevisions: [...markedValues(marks, "auth"), Number(found?.last?.authRevision ?? -1)],
-          isResumed,
-          hasSourceUsers: isImporting
-            ? found?.last?.hasSourceUsers === true
-            : isResumed && marks.has(markId("users", 0)),
-          lostData: async () => [
-            ...(await keys()),
-            ...(isImporting ? [] : await lostLeases(source, store, mark)),
-          ],
-        }
-      : undefined;
-  const keelson = (summary: string): TargetChoice => ({
-    summary,
-    resets: false,
-    takesRecords: true,
-    earlier: earlier(() => []),
-    open: async () => new KeelsonTarget(store, clusterId, found!, display, limits),
-  });
-  const etcd = (summary: string, common?: Revision): TargetChoice => ({
-    summary,
-    resets: false,
-    earlier: earlier(() =>
-      common === revision || revision === 1 ? [] : lostKeys(source, store, isResumed ? marks : undefined),
-    ),
-    open: () => new EtcdTarget(store, source, clusterId, common, display).open(revision),
-  });
-  if (found !== undefined && isImporting) {
-    if (found.source !== clusterId || !(await isCopyOf(source, store, revision))) {
-      throw new Error(
-        `--to: a migration from another cluster (${hexId(found.source)}) is in progress; finish it, end it with --release, or use a new target`,
-      );
-    }
-    return keelson(`resuming the migration from revision ${revision}`);
-  }
-  const keys = await store.count();
-  const contents = `the target already contains data (${plural(keys, "key")}, revision ${revision})`;
-  const refused = (reason: string): TargetChoice => {
-    const refusal = `--to: ${isRepeated ? `${past}, and ` : ""}${contents}; ${reason}`;
-    return { summary: contents, resets: false, refusal, open: () => Promise.reject(new Error(refusal)) };
+  const sourceId = await clusterIdOf(source);
+  const isTargetFrozen = await store.isFrozen();
+  // A frozen target would reject the lease that `isSame` grants.
+  const mayBeSame = !isTargetFrozen && sourceId === (await clusterIdOf(store));
+  const isSameCluster = mayBeSame && (await isSame(source, store));
+  const refusal = clustersRefusal({ isTargetFrozen, isSameCluster });
+  if (refusal !== undefined) throw new Error(refusal);
+  const keelson = await store.callIfKnown("moveIn", {});
+  return {
+    sourceId,
+    mayOverwrite: options.overwrites === true,
+    mayReset: options.save !== undefined,
+    keelson,
+    revision: keelson === undefined ? await store.revision() : Number(keelson.revision),
+    marks: await store.marks(),
+    leases: isImporting(keelson) ? new Set() : await store.leaseIds(),
   };
-  // Neither leases nor users raise the revision. A new cluster with --secure already has root.
-  const isUsed = async () =>
-    leases.size > 0 || (await store.call("userList", {})).users.some((name) => name !== rootName);
-  if (save !== undefined && (revision > 1 || isSaving || (found?.canReset && (await isUsed())))) {
-    if (!found?.canReset) return refused("--reset-target requires Keelson 0.5.0 or later on all its members");
-    if (await source.isFrozen())
-      return refused(
-        "the source is frozen, so a migration may already be complete. To reset the target anyway, first run keelson ctl alarm disarm on the source",
-      );
-    // A confirmed loss covers no later write.
-    const saveAsChecked: SaveTarget = (blocked) =>
-      isRepeated && blocked !== revision ? Promise.reject(new Error(changedAfterChecks)) : save(blocked);
-    return {
-      summary:
-        `${contents}. It will be saved to a file, and then its keys, history, leases and moments will be deleted. ` +
-        "Revisions will be those of the source, so restart any clients of the target",
-      resets: true,
-      takesRecords: true,
-      earlier: earlier(() => [`its ${plural(keys, "key")} at revision ${revision}`]),
-      open: () => resetTarget(store, clusterId, saveAsChecked, display, limits),
-    };
-  }
-  if (isSaving)
-    return refused(
-      "its reset was interrupted. Pass --reset-target to continue, or --release to keep the data",
-    );
-  if (found !== undefined && revision === 1)
-    return keelson(
-      `empty${leases.size > 0 ? `, but its ${plural(leases.size, "lease")} will be revoked` : ""}; revisions and history are preserved`,
-    );
-  if (revision > 1 && (await hadSameKeys(source, store, revision))) {
-    const summary = `the target matches the source at revision ${revision}; continuing from there`;
-    return found === undefined ? etcd(summary, revision) : keelson(summary);
-  }
-  if (!overwrites && !isResumed) {
-    const common = await revisionBeforeExpiry(source, store, revision);
-    if (common !== undefined)
-      return etcd("a copy of the source in which leases have expired; it assigns new revisions", common);
-    if (keys > 0 || found !== undefined) {
-      return refused(
-        `${found?.canReset ? "pass --reset-target to save and delete it" : "use a new cluster"}, or pass --overwrite to replace ` +
-          "its keys, which assigns new revisions. If the target was restored from a snapshot of the source, the source may have " +
-          "compacted that revision; restore a newer snapshot",
-      );
+}
+
+async function planWith(source: Store, store: Store, facts: TargetFacts): Promise<TargetPlan> {
+  const decision = planTarget(facts);
+  if (decision.kind !== "need") return decision;
+  assert(facts[decision.fact] === undefined, "the rules ask for each fact once");
+  const added = await readFact(source, store, facts.revision, decision.fact);
+  return planWith(source, store, { ...facts, ...added });
+}
+
+async function readFact(
+  source: Store,
+  store: Store,
+  revision: Revision,
+  fact: keyof CostlyFacts,
+): Promise<Partial<CostlyFacts>> {
+  switch (fact) {
+    case "keys":
+      return { keys: await store.count() };
+    case "hasUsersBesidesRoot": {
+      const { users } = await store.call("userList", {});
+      return { hasUsersBesidesRoot: users.some((name) => name !== rootName) };
     }
+    case "isSourceFrozen":
+      return { isSourceFrozen: await source.isFrozen() };
+    case "isCopyOfSource":
+      return { isCopyOfSource: await isCopyOf(source, store, revision) };
+    case "matchesSource":
+      return { matchesSource: await hadSameKeys(source, store, revision) };
+    case "revisionBeforeExpiry":
+      return { revisionBeforeExpiry: (await revisionBeforeExpiry(source, store, revision)) ?? "none" };
   }
-  const replaced = keys > 0 ? `. Its ${plural(keys, "key")} will be replaced or deleted` : "";
-  return etcd(`the target assigns new revisions, and history is not copied${replaced}`);
+}
+
+async function lostData(
+  source: Store,
+  store: Store,
+  facts: TargetFacts,
+  plan: TargetPlan,
+  { isResumed }: EarlierMigration,
+): Promise<string[]> {
+  // The target has rejected its clients' writes since the import began.
+  if (isImporting(facts.keelson)) return [];
+  let keys: string[] = [];
+  if (plan.kind === "reset") keys = [`its ${plural(plan.keys, "key")} at revision ${facts.revision}`];
+  else if (plan.kind === "write" && mayHaveOwnKeys(facts, plan.commonRevision))
+    keys = await lostKeys(source, store, isResumed ? facts.marks : undefined);
+  return [...keys, ...(await lostLeases(source, store, unfinishedMarkOf(facts.sourceId)))];
+}
+
+async function openTarget(
+  source: Store,
+  store: Store,
+  facts: TargetFacts,
+  plan: TargetPlan,
+  { save, display, limits }: TargetOptions,
+): Promise<Target> {
+  const { sourceId, revision, keelson } = facts;
+  switch (plan.kind) {
+    case "import":
+      assert(keelson !== undefined, "only Keelson imports records");
+      return new KeelsonTarget(
+        store,
+        sourceId,
+        { revision: BigInt(revision), step: keelson.step },
+        display,
+        limits,
+      );
+    case "write":
+      return new EtcdTarget(store, source, sourceId, plan.commonRevision, display).open(revision);
+    case "reset":
+      assert(save !== undefined, "a target is reset only on request");
+      return resetTarget(store, sourceId, saveAsChecked(save, facts), display, limits);
+    case "refuse":
+    case "fail":
+      throw new Error(plan.refusal);
+  }
+}
+
+/** A reset after an earlier migration is a confirmed loss, and the confirmation covers no later write. */
+function saveAsChecked(save: SaveTarget, facts: TargetFacts): SaveTarget {
+  if (earlierMigrationOf(facts) === undefined) return save;
+  return (revision) =>
+    revision === facts.revision ? save(revision) : Promise.reject(new Error(changedAfterChecks));
+}
+
+async function clusterIdOf(side: Store): Promise<ClusterId> {
+  return (await side.call("status", {})).header!.clusterId;
 }
 
 /**

@@ -45,7 +45,7 @@ export class KeelsonTarget implements Target {
   constructor(
     readonly store: Store,
     readonly source: ClusterId,
-    found: MoveInResponse,
+    found: Pick<MoveInResponse, "revision" | "step">,
     readonly display: Display,
     private limits = batchLimits,
   ) {

@@ -1,8 +1,8 @@
 /** Which users and roles a target gets from a source, and how they differ from those that it has. */
 import { shortened } from "../base/text/format";
 import { type AuthContents, rootName } from "../state/auth/auth-table";
+import { type Loss, lossOf } from "./discard-rules";
 import { nameOf, textOf } from "./etcd-users";
-import { type Loss, lossOf } from "./losses";
 
 const isRoot = ({ name }: { readonly name: Uint8Array }) => Buffer.from(name).toString() === rootName;
 

@@ -5,27 +5,12 @@
 import { toBinaryString } from "../base/bytes";
 import { hexId, type LeaseId, type Revision } from "../base/ids";
 import { plural, shortened } from "../base/text/format";
+import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { differences } from "./etcd-target";
 import { readHistory } from "./follower";
 import { markedValues } from "./marks";
 import { ttlsOf } from "./source";
 import type { Store } from "./store";
-
-export interface Loss {
-  readonly text: string;
-  /** The value of `--discard` that confirms it. */
-  readonly code: string;
-}
-
-/** `state` must change with every further write that would be lost, so that a code in a script confirms nothing later. */
-export function lossOf(text: string, ...state: readonly unknown[]): Loss {
-  return { text, code: Bun.SHA256.hash([text, ...state].join(), "hex").slice(0, 12) };
-}
-
-export function refusalOf(loss: Loss | undefined, codes: readonly string[] = []): string | undefined {
-  if (loss === undefined || codes.includes(loss.code)) return undefined;
-  return `${loss.text}. To discard these changes, add --discard ${loss.code}`;
-}
 
 export const keyText = (key: Uint8Array): string =>
   JSON.stringify(shortened(Buffer.from(key).toString(), 200));
@@ -33,24 +18,18 @@ export const keyText = (key: Uint8Array): string =>
 /** Describes the keys in which the target differs from the source, apart from what the `marks` of a running migration explain. */
 export async function lostKeys(source: Store, store: Store, marks?: ReadonlySet<LeaseId>): Promise<string[]> {
   const [revision, leases] = [await store.revision(), await store.leaseIds()];
-  const [start] = markedValues(marks ?? [], "copying");
-  const touched = new Set<string>();
-  const isPartial =
-    start !== undefined &&
-    (await readHistory(store, start, revision, ({ key }) => touched.add(toBinaryString(key))));
-  let lost = isPartial ? touched : undefined;
+  // Nobody renews the target's leases while a migration is interrupted.
+  const isExpired = async ({ key, lease }: KeyValue): Promise<boolean> => {
+    if (marks === undefined || lease === 0n || leases.has(lease)) return false;
+    return (await store.call("range", { key, countOnly: true })).count === 0n;
+  };
+  // A key is lost only if it differs from the source at every revision that it may have been copied from.
+  let lost = await keysChangedSinceCopyBegan(store, revision, marks ?? []);
   for (const copied of [...markedValues(marks ?? [], "copied"), await source.revision()]) {
     if (lost?.size === 0 || !(await source.canRead(copied))) continue;
     const differing = new Set<string>();
-    for await (const { key, lease } of differences(source.keys(copied), store.keys(revision))) {
-      // Nobody renews the target's leases while the command is not running.
-      const isExpired =
-        marks &&
-        lease !== 0n &&
-        !leases.has(lease) &&
-        (await store.call("range", { key, countOnly: true })).count === 0n;
-      if (!isExpired) differing.add(toBinaryString(key));
-    }
+    for await (const change of differences(source.keys(copied), store.keys(revision)))
+      if (!(await isExpired(change))) differing.add(toBinaryString(change.key));
     lost = lost?.intersection(differing) ?? differing;
   }
   if (lost === undefined) return ["all keys"];
@@ -60,16 +39,42 @@ export async function lostKeys(source: Store, store: Store, marks?: ReadonlySet<
     : [`${plural(lost.size, "key")}, such as ${keyText(Buffer.from(first, "latin1"))}`];
 }
 
+/**
+ * After an interrupted copy of all keys, only these keys can be losses; the copy has not reached the others. Returns
+ * undefined if there was no such copy, or if the target's history has a gap.
+ */
+async function keysChangedSinceCopyBegan(
+  store: Store,
+  revision: Revision,
+  marks: Iterable<LeaseId>,
+): Promise<Set<string> | undefined> {
+  const [start] = markedValues(marks, "copying");
+  if (start === undefined) return undefined;
+  const changed = new Set<string>();
+  const isComplete = await readHistory(store, start, revision, ({ key }) => changed.add(toBinaryString(key)));
+  return isComplete ? changed : undefined;
+}
+
 /** The leases that clients of the target may have granted, revoked or renewed. `mark` is that of a resumed migration. */
 export async function lostLeases(source: Store, store: Store, mark: LeaseId): Promise<string[]> {
   const [theirs, own] = [await source.leaseIds(), await store.leaseIds()];
   const isResumed = own.delete(mark);
-  let ids = isResumed ? own.difference(theirs) : theirs.difference(own);
-  // A comparison of keys covers those that have keys.
-  await ttlsOf(isResumed ? store : source, ids, (_key, id) => ids.delete(id));
-  // After a cut-over, clients renew only on the target. Following the source would replay its expiries there.
-  if (!isResumed) ids = ids.union((await source.isFrozen()) ? own.difference(theirs) : own);
+  let ids: Set<LeaseId>;
+  if (isResumed) ids = await withoutKeys(store, own.difference(theirs));
+  else {
+    const revoked = await withoutKeys(source, theirs.difference(own));
+    // After a cut-over, clients renew only on the target. Following the source would replay its expiries there.
+    const grantedOrRenewed = (await source.isFrozen()) ? own.difference(theirs) : own;
+    ids = revoked.union(grantedOrRenewed);
+  }
   return [...ids].map((id) => `lease ${hexId(id)}`).sort();
+}
+
+/** Selects the leases that have no keys. A comparison of keys covers the others. */
+async function withoutKeys(side: Store, ids: ReadonlySet<LeaseId>): Promise<Set<LeaseId>> {
+  const withKeys = new Set<LeaseId>();
+  await ttlsOf(side, ids, (_key, id) => withKeys.add(id));
+  return ids.difference(withKeys);
 }
 
 /** Whether a target that preserves revisions was filled from `source`, and not from another cluster with the same id. */

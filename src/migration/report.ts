@@ -25,9 +25,6 @@ type Topic =
 export type Report = { readonly [Name in Topic]?: string | undefined };
 type Side = Awaited<ReturnType<typeof inspect>>;
 
-export const missingLogin =
-  "--to: the target will require authentication once the users are copied; pass a user of the source with the root role as --to-user";
-
 async function inspect(store: Store) {
   const { users } = await store.call("userList", {});
   const { roles } = await store.call("roleList", {});
