@@ -67,7 +67,7 @@ function skipUnchanged({ source, copied }: AuthFacts): AuthDecision | undefined 
   return Bun.deepEquals(source, copied) ? { kind: "keep", copied } : undefined;
 }
 
-/** etcd 3.4 cannot import users, but the cluster that they came from still has them. If they differ, the write fails. */
+/** etcd 3.4 cannot import users, but in a migration back it may still have the same ones. Otherwise, the write fails. */
 function skipEqualEtcd34({ targetStatus, target, source }: AuthFacts): AuthDecision | undefined {
   if (targetStatus === undefined) return need("targetStatus");
   if (targetStatus !== "etcd 3.4") return undefined;

@@ -28,7 +28,7 @@ export interface AccessFacts {
 export interface EarlierFacts extends Pick<EarlierMigration, "text" | "position" | "authRevisions"> {
   /** The target's current auth revision, which rises with each change of users or roles. */
   readonly authRevision: number;
-  /** Describes the keys and leases that this run would discard, and that cannot be traced to the source. */
+  /** Describes the keys and leases that this run would discard, and that are not known to have come from the source. */
   readonly lostData: readonly string[];
 }
 
@@ -120,7 +120,7 @@ function unconfirmedLoss(facts: CheckFacts): string | undefined {
     .find((refusal) => refusal !== undefined);
 }
 
-/** Only a resumed or repeated migration has losses: clients may have changed either cluster since the earlier run. */
+/** Only a resumed or repeated migration starts with losses: clients may have changed either cluster since the earlier run. */
 function lossesOf({ earlier, access }: CheckFacts): Loss[] {
   if (earlier === undefined) return [];
   return [lossOnTarget(earlier, access), lossOnSource(access)].filter((loss) => loss !== undefined);

@@ -17,7 +17,7 @@ const rehearsalsMax = 4;
 export interface RoundFacts {
   readonly startedAtMs: number;
   readonly endedAtMs: number;
-  /** The bulk of the data has been compared since it was copied. */
+  /** The bulk, which is the data that was copied before following began, has been compared with the source's. */
   readonly hasCompared: boolean;
   readonly isFrozen: boolean;
 }
@@ -39,6 +39,7 @@ export interface Rehearsal {
 }
 
 export interface CutOverFacts {
+  /** The operator has asked for the cut-over. */
   readonly isToldToCutOver: boolean;
   /** The user has passed `--freeze-source`. */
   readonly freezesSource: boolean;
@@ -84,7 +85,8 @@ export interface FailureFacts {
  * A failed run undoes its own freeze, so that the clients can continue. But if an earlier run, this one or a later one
  * may have cut over, the source stays frozen, because both clusters could otherwise accept writes.
  *
- * On etcd 3.4 and 3.5, the caller also keeps the freeze if users or roles have changed during it.
+ * On etcd 3.4 and 3.5, the caller also keeps the freeze if users or roles have changed during it, because the next run
+ * would trust those changes.
  */
 export function mayUnfreeze({ isFrozen, wasFrozen, isFinishing, isSuperseded }: FailureFacts): boolean {
   const mayHaveCutOver = wasFrozen || isFinishing || isSuperseded;

@@ -41,7 +41,10 @@ export function accessChanges(target: AuthContents, source: AuthContents): strin
     .sort();
 }
 
-/** An administrator's change just before a weak freeze looks the same as anyone's change during it. */
+/**
+ * A frozen etcd 3.4 or 3.5 lets any client change users and roles. An administrator's change just before the freeze cannot
+ * be told from such a change, so neither is copied.
+ */
 export function frozenAccessLoss(copied: AuthContents, source: AuthContents): Loss | undefined {
   const changes = accessChanges(copied, source);
   if (changes.length === 0) return undefined;

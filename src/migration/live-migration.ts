@@ -143,7 +143,7 @@ export class LiveMigration {
 
   /** The source counts as frozen even if the request fails, because it may have taken effect. */
   #freeze(): Promise<void> {
-    assert(this.options.freezesSource, "the source is frozen only on request");
+    assert(this.options.freezesSource, "a new freeze requires --freeze-source");
     this.#isFrozen = true;
     return this.source.freeze(true);
   }

@@ -3,7 +3,10 @@
  *
  * There are two ways to write. Keelson can import the source's records, which preserves revisions and history, and
  * rejects its clients' writes meanwhile. Any target can be written through etcd's API, but then numbers the revisions
- * itself. The rules prefer the import, and replace the target's own keys only on request.
+ * itself. They equal the source's only if the target starts as an exact copy. The rules prefer the import, and replace the
+ * target's own keys only on request.
+ *
+ * `--release`, which some messages name, ends an unfinished import. It does not use these rules.
  */
 import { assert } from "../base/assert";
 import { type ClusterId, hexId, type LeaseId, type Revision } from "../base/ids";
@@ -106,7 +109,7 @@ export function planTarget(facts: TargetFacts): TargetDecision {
 }
 
 /**
- * An unfinished import continues, whatever the flags say, but only from its own source. Clusters that were started with
+ * An unfinished import continues, even with `--reset-target`, but only from its own source. Clusters that were started with
  * the same flags have the same id, so the keys must agree too.
  */
 function resumeImport({ keelson, sourceId, isCopyOfSource, revision }: TargetFacts): TargetDecision {

@@ -39,18 +39,23 @@ export function configEdits(
   const isFirstFile = record === undefined && !copies.some((copy) => copy.isConverted);
   if (file === undefined || isFirstFile) return { kept: installed, unedited: [], overridden: [] };
   // Without a record, any difference may be a later setting.
-  const lastFileHad = (name: string, sum = "") => record?.includes(` ${flagOf(name)}:${sum}`) ?? true;
+  const lastFileHad = (name: string) => record === undefined || record.includes(` ${flagOf(name)}:`);
+  const lastFileHadValue = (name: string, value: string | undefined) =>
+    record === undefined || record.includes(` ${flagOf(name)}:${sumOf(value)}`);
   const copiesOf = (name: string) => copies.filter((one) => one.variable === name && isInUse(one, installed));
   // The file names originals, while the installed variables name their copies.
   const current = mapFiles(
     installed,
     (path, name) => copiesOf(name).find((copy) => copy.path === path)?.original ?? path,
   );
-  const unedited = Object.keys(file.settings).filter((name) => lastFileHad(name, sumOf(file.settings[name])));
+  const unedited = Object.keys(file.settings).filter((name) => lastFileHadValue(name, file.settings[name]));
   const isDeleted = (name: string) => isDeletable(name) && lastFileHad(name) && !(name in file.settings);
   // A copy without an original is from 0.5.0, and so is older than the record.
-  const isSetLater = (name: string) =>
-    !record || (!lastFileHad(name, sumOf(current[name])) && copiesOf(name).every((copy) => copy.original));
+  const predatesRecord = (name: string) => copiesOf(name).some((copy) => !copy.original);
+  const isSetLater = (name: string): boolean => {
+    if (record === undefined) return true;
+    return !lastFileHadValue(name, current[name]) && !predatesRecord(name);
+  };
   const kept = without(installed, (name) => isDeleted(name) && !isSetLater(name));
   const differing = unedited.filter((name) => (current[name] ?? "") !== file.settings[name]);
   return { kept, unedited, overridden: [...differing, ...Object.keys(kept).filter(isDeleted)] };

@@ -47,7 +47,7 @@ function settingsOf({ environment }: RunningMember): string {
 export async function executePlan(
   survey: MachineSurvey,
   { steps }: Plan,
-  wasServing: boolean,
+  wasSafeToStop: boolean,
 ): Promise<Readiness> {
   const { options, running } = survey;
   const resume = steps.length > 0 && running !== undefined ? prepareReturn(survey, running) : undefined;
@@ -64,7 +64,7 @@ export async function executePlan(
         throw new Error(`step ${at + 1} failed: ${messageOf(error)}`);
       });
     }
-    readiness = await awaitMember(options, wasServing);
+    readiness = await awaitMember(options, wasSafeToStop);
   } catch (error) {
     const outcome =
       resume === undefined
@@ -72,7 +72,7 @@ export async function executePlan(
         : await rollBack(undos, resume, isUpgrade);
     throw new Error(`${messageOf(error)}. ${outcome}`, { cause: error });
   }
-  if (isOverdue({ state: readiness.state, wasServing }))
+  if (isOverdue({ state: readiness.state, wasSafeToStop }))
     throw new Error(`${options.name} is not in sync: ${readiness.reason}; ${logHint}.${returnHint()}`);
   return readiness;
 }
@@ -175,7 +175,7 @@ function prepareReturn(
 }
 
 /** Waits for the service, or for the process `pid`. Throws if it exits, or waits for something on this machine. */
-function awaitMember(options: ServerOptions, wasServing: boolean, pid?: number): Promise<Readiness> {
+function awaitMember(options: ServerOptions, wasSafeToStop: boolean, pid?: number): Promise<Readiness> {
   const isRunning = (): boolean =>
     pid === undefined ? unitProperty("SubState") === "running" : existsSync(`/proc/${pid}/exe`);
   const wait = async (): Promise<Readiness> => {
@@ -185,7 +185,7 @@ function awaitMember(options: ServerOptions, wasServing: boolean, pid?: number):
       const readiness = await readinessOf(options);
       const waitedMs = performance.now() - startedAtMs;
       if (readiness.state === "in sync" && isRunning()) return readiness;
-      const verdict = decideWait({ state: readiness.state, wasServing }, waitedMs);
+      const verdict = decideWait({ state: readiness.state, wasSafeToStop }, waitedMs);
       if (verdict === "fail") throw new Error(`${options.name} cannot start: ${readiness.reason}`);
       if (verdict === "stop waiting") return readiness;
     }

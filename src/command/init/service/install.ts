@@ -43,7 +43,7 @@ export async function installService(
   const show = (line: string): void => (isJson ? complain(line) : printLines([line]));
   const { login, token } = await readConnection(flags, {}, complain);
   let lock = await takeLock();
-  let { survey, plan, wasServing } = await prepare(serverFlags, flags, { login, token }, warn);
+  let { survey, plan, wasSafeToStop } = await prepare(serverFlags, flags, { login, token }, warn);
   const { name } = survey.options;
   const steps = textsOf(plan);
   for (const line of previewOf(name, steps)) show(line);
@@ -55,11 +55,11 @@ export async function installService(
     lock.release();
     await confirm(flags, "Continue?");
     lock = await takeLock();
-    ({ survey, plan, wasServing } = await prepare(serverFlags, flags, { login, token }, warn));
+    ({ survey, plan, wasSafeToStop } = await prepare(serverFlags, flags, { login, token }, warn));
     if (!Bun.deepEquals(textsOf(plan), steps))
       throw new Error("the plan is out of date, and nothing was changed; run the command again");
   }
-  const { state, reason } = await executePlan(survey, plan, wasServing);
+  const { state, reason } = await executePlan(survey, plan, wasSafeToStop);
   const inSync = state === "in sync";
   refreshCopies(lock);
   requireInEffect(survey, warn);
@@ -129,7 +129,7 @@ async function prepare(
   { force }: InstallFlags,
   credentials: Credentials,
   warn: Warn,
-): Promise<{ survey: MachineSurvey; plan: Plan; wasServing: boolean }> {
+): Promise<{ survey: MachineSurvey; plan: Plan; wasSafeToStop: boolean }> {
   const survey = await surveyMachine(serverFlags, warn);
   const plan = planSteps(survey, warn);
   const { running, options } = survey;
@@ -141,12 +141,12 @@ async function prepare(
     changesPeerTls:
       running?.options.listenPeerEndpoints[0]?.scheme !== options.listenPeerEndpoints[0]?.scheme,
   });
-  if (rule.kind === "no check") return { survey, plan, wasServing: false };
+  if (rule.kind === "no check") return { survey, plan, wasSafeToStop: false };
   assert(running !== undefined, "a plan can stop only a running member");
   const check: StopCheck = rule.kind === "refused" ? rule : await checkStop(running, credentials);
   if (check.kind === "refused")
     throw new Error(
       `${check.reason.replace(/\.?$/, ".")} Nothing was changed. If downtime is acceptable, pass --force.`,
     );
-  return { survey, plan, wasServing: check.kind === "safe" };
+  return { survey, plan, wasSafeToStop: check.kind === "safe" };
 }

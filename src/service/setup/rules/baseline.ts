@@ -9,7 +9,8 @@
  * - `applied` is what `keelson apply` has set, or what the file has stopped listing without revoking it.
  * - `former` is what only earlier versions of the file listed.
  *
- * A value of the first two groups is called "known". The file does not set a known value again, but may set a former one.
+ * A value of the first two groups is called "known". The file does not restore a known value that was removed, but it may
+ * set a former one. A grant that was only widened does not count as removed (`grants.ts`).
  */
 import { hash } from "node:crypto";
 import type { BaselineEntry } from "../../../state/setup";

@@ -33,7 +33,7 @@ export function roleGrants(accessOfRole: (name: string) => Access): GrantKind<st
     scopeOf: (name) => name,
     granteeOf: sameClients,
     accessOf: accessOfRole,
-    // Any role covers an empty one, which proves nothing.
+    // Every role covers a role without permissions, so coverage does not show that such a role was widened.
     canBeWidened: (name) => accessOfRole(name).length > 0,
   };
 }

@@ -4,6 +4,7 @@
  *
  * This is a three-way merge of the file, the cluster and the baseline. The file takes precedence, except over a change from
  * outside the file that has reduced access. An operator may have made that change in an emergency, so no restart may undo it.
+ * Passwords and the settings of issuers have their own rules, in `credentials.ts` and `issuers.ts`.
  */
 import { type Access, within } from "./access";
 

@@ -4,7 +4,10 @@ import { type Baseline, isPasswordHash, valuesOf } from "./baseline";
 
 /** A new password costs a bcrypt comparison with each remembered one. */
 const passwordsMax = 4;
-/** Two such lists fit into a record beside the largest role. */
+/**
+ * An entry must fit into one stored record, so `former` and `applied` keep only their newest values. The file can grant a
+ * forgotten value again.
+ */
 const valuesMax = 1_500;
 
 /** What applying a file does. All keys and set members that stand for objects are object ids. */
@@ -19,7 +22,7 @@ export interface AppliedFile {
   readonly issuersInCluster: readonly string[];
 }
 
-/** Returns the baseline after `--apply-file`. If it is too large, its first unlisted entries are forgotten. */
+/** Returns the baseline after `--apply-file`. If it is too large to store, the caller drops its first unlisted entries. */
 export function baselineAfterFile(before: Baseline, file: AppliedFile): BaselineEntry[] {
   const listed = new Map(file.listed);
   for (const entry of [...unlistedPasswords(before, file), ...unlistedIssuers(before, file)])

@@ -6,7 +6,7 @@ import type { Rule } from "./grant-kinds";
 
 /**
  * An issuer's settings, grouped if they only make sense together. Stored baselines depend on this order.
- * The scopes are not merged, and always come from the file.
+ * The OAuth scopes are not merged, and always come from the file.
  */
 const settingGroups = [
   ["url"],

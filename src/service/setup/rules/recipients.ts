@@ -21,13 +21,13 @@ export function chooseRecipients({
   removedChecksums,
 }: RecipientFacts): RecipientAction {
   if (inFile.join() === inCluster.join()) return "unchanged";
-  // Enabling encryption again discloses nothing.
+  // The backups are not encrypted now, so even a leaked recipient discloses nothing new.
   if (inCluster.length === 0) return "take-from-file";
   // The file never disables encryption.
   if (inFile.length === 0) return "keep-current";
   // The file's list has not changed, so the difference comes from a change outside the file.
   if (recipientsChecksum(...inFile) === previousChecksum) return "keep-current";
-  // The identity of a removed recipient may have leaked.
+  // The private key of a removed recipient may have leaked.
   if (checksumsOf(inFile).some((one) => removedChecksums.includes(one))) return "keep-current";
   return "take-from-file";
 }

@@ -3,7 +3,7 @@
  *
  * A member applies only the file that it read at its start, and retries until that file is settled: applied, skipped, or left
  * waiting (`versions.ts`). Then it serves clients. It never applies a later edit, but only compares that with the cluster.
- * An edit that the comparison records also settles the start.
+ * If the cluster matches such an edit, the file from the start counts as settled too.
  */
 import { issuerScopesLevel, setupLevel } from "../../../base/feature-level";
 import { issuersLevel } from "../sections/issuers";
@@ -72,7 +72,7 @@ export interface MemberFiles {
   readonly isSettled: boolean;
   /** The cluster has a record of this member's version. A restore with users removes it. */
   readonly hasOwnRecord: boolean;
-  /** The last member with the version in effect has been removed or repaired, so that any file may replace that version. */
+  /** The last member with the version in effect has been removed or repaired, so another file may replace that version. */
   readonly isOrphaned: boolean;
 }
 

@@ -9,7 +9,10 @@
 export interface FileFacts {
   /** The file is the version in effect. */
   readonly isInEffect: boolean;
-  /** The file is this member's previous one. A new or repaired member has none, so any member's counts. */
+  /**
+   * The file equals the one that this member had before. If the member is new, or has lost its data and was repaired, the
+   * file is compared with those of all members instead.
+   */
   readonly isUnchanged: boolean;
   /** The names of the current members that have the version in effect. */
   readonly upToDateMembers: readonly string[];
@@ -34,11 +37,11 @@ export type FileAction = "apply" | "skip" | "wait";
 export function chooseAction(facts: FileFacts): FileAction {
   // A restart undoes nothing that was changed outside the file, unless that has left the cluster open.
   if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
-  // Only an edit can replace the version in effect, even if the last member with that version has been removed.
+  // A restart without an edit applies nothing, even if the last member with the version in effect has been removed.
   if (facts.isUnchanged) return "skip";
   // Fast-forward only: an edit counts if it was made to the version in effect.
   if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
-  // No rollout can reach the version in effect any more, so only the file's content can show its age.
+  // No member has the version in effect, so no edit can be a fast-forward. Only the file's content can show its age.
   return facts.isOutdated ? "wait" : "apply";
 }
 
@@ -86,7 +89,8 @@ export function judgeComparison(file: ComparedFile, trial: TrialFacts): Comparis
   if (trial.hasChanges) return mayReplaceOrphan(file) ? "not-in-effect" : "changes-pending";
   // An outdated password may come from the environment of this process, so it must not become the baseline.
   if (trial.hasUnreadPassword) return "password-not-read";
-  // A copy from before a user was added changes nothing either. If it took effect, the status would advise deleting that user.
+  // An old copy that lacks a newer user has an empty plan too, because the flag deletes no users. If that copy took effect,
+  // the status would advise deleting the user.
   const isBehindOthers = chooseAction(file) === "wait" && file.upToDateMembers.length > 0;
   return isBehindOthers ? "record-if-complete" : "record";
 }

@@ -48,7 +48,10 @@ export function decideTokenUpdate(facts: TokenFacts): CopyVerdict {
   return facts.isTrusted ? take : untrustedOriginal;
 }
 
-/** An empty copy would prevent restarts. The comment has a random part, because release 0.5.0 would accept it as a token. */
+/**
+ * The placeholder is a comment, because a member does not start with an empty token file. It has a random part, because
+ * release 0.5.0 would accept it as a token. It counts as an edit of the copy only if it replaces an edited copy.
+ */
 export const placeholderOf = (randomId: string): string => `#disabled-${randomId}\n`;
 const isPlaceholder = (content: Buffer): boolean => /^#disabled-\S+\n$/.test(String(content));
 

@@ -14,7 +14,7 @@ export const isMasterKey = (variable: string): boolean => variable.startsWith("K
 /** Whether the file is in /etc/keelson already. */
 export const isInstalled = ({ path }: NamedFile): boolean => isWithin(paths.configuration, path);
 
-/** The cluster secret is always copied, and always to the same path, because the manual's rotation writes to that path. */
+/** A cluster secret outside /etc/keelson is always copied to the same path, because the manual's rotation writes to that path. */
 export const hasFixedPath = (variable: string): boolean => variable === secretVariable;
 
 export interface PlacementFacts extends NamedFile {
@@ -30,7 +30,7 @@ export type Placement = "in place" | "copy" | "copy unless readable";
 export function placementOf(file: PlacementFacts): Placement {
   if (isInstalled(file)) return "in place";
   if (hasFixedPath(file.variable) || !file.isVisibleToService) return "copy";
-  // A master key is kept off the disk of the data on purpose.
+  // The operator has put the master key on its own disk, and a copy could end up on the disk that has the encrypted data.
   if (file.isKeyOnOtherDisk) return "in place";
   return "copy unless readable";
 }
@@ -66,7 +66,7 @@ export function isPathFree(variable: string, occupant: Occupant): boolean {
 
 /**
  * Whether to tell the operator that a file which the service has used can be deleted. `used` lists the files that the new
- * environment file leads to, and `inUnit` has the variables of the systemd unit.
+ * environment file names, directly or through another file, and `inUnit` has the variables of the systemd unit.
  */
 export function isObsolete(file: NamedFile, used: readonly string[], inUnit: Variables): boolean {
   const { variable, path } = file;

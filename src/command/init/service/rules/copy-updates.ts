@@ -6,7 +6,7 @@
  * this checksum is "changed", and a copy that differs from it is "edited".
  */
 
-/** After a refusal, only an operator can decide to take the original. The member's status reports the copy as outdated. */
+/** After a refusal, the member's status reports the copy as outdated until an operator removes the cause. */
 export type CopyVerdict =
   { readonly kind: "keep" | "take" } | { readonly kind: "refuse"; readonly reason: string };
 
@@ -21,7 +21,7 @@ export const untrustedOriginal: CopyVerdict = refuse(
   "the original has another owner, or is behind another user's link",
 );
 
-/** Keys and secrets are not overwritten, because the data or the peers may still need the old ones. */
+/** Master keys, cluster secrets and backup identities are not overwritten, because the old ones may still be needed. */
 export const isNeverReplaced = (variable: string): boolean =>
   /^KEELSON_(?:ENCRYPTION_|CLUSTER_SECRET_|RESTORE_IDENTITY_)/.test(variable);
 
@@ -63,9 +63,9 @@ export function decideUpdate(facts: CopyFacts): CopyVerdict {
 
 export interface DeletionFacts {
   readonly originalExists: boolean;
-  /** The result of the previous refresh. */
+  /** The result of the timer's previous run. */
   readonly wasDeleted: boolean;
-  /** Whether the service uses the copy, and this refresh has refused nothing in its group. */
+  /** Whether the service uses the copy, and this run has refused nothing in its group. */
   readonly isFollowed: boolean;
 }
 

@@ -53,18 +53,21 @@ test.each([
   ["in sync", false, 600_000, "stop waiting"],
   ["blocked", false, 45_000, "fail"],
   ["blocked", true, 45_000, "fail"],
-] as const)("a member that is %s (served before: %p) gets %d ms", (state, wasServing, limitMs, verdict) => {
-  expect(decideWait({ state, wasServing }, limitMs)).toBe("wait");
-  expect(decideWait({ state, wasServing }, limitMs + 1)).toBe(verdict);
-});
+] as const)(
+  "a member that is %s (served before: %p) gets %d ms",
+  (state, wasSafeToStop, limitMs, verdict) => {
+    expect(decideWait({ state, wasSafeToStop }, limitMs)).toBe("wait");
+    expect(decideWait({ state, wasSafeToStop }, limitMs + 1)).toBe(verdict);
+  },
+);
 
 test.each([
   ["in sync", true, false],
   ["waiting", false, false],
   ["waiting", true, true],
   ["unreachable", false, true],
-] as const)("a member that stays %s (served before: %p) is an error: %p", (state, wasServing, isError) => {
-  expect(isOverdue({ state, wasServing })).toBe(isError);
+] as const)("a member that stays %s (served before: %p) is an error: %p", (state, wasSafeToStop, isError) => {
+  expect(isOverdue({ state, wasSafeToStop })).toBe(isError);
 });
 
 test.each([

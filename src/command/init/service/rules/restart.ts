@@ -60,27 +60,27 @@ export interface StartFacts {
   /** A member is "waiting" for its peers, or "blocked" by something on its own machine. */
   readonly state: Readiness["state"];
   /** Whether the cluster was asked before the restart, and answered that the member was safe to stop. */
-  readonly wasServing: boolean;
+  readonly wasSafeToStop: boolean;
 }
 
 const startTimeoutMs = 600_000;
-/** A member that did not serve before may be waiting for machines that are set up after this one. */
+/** Without a successful stop check, the member's peers may be down, or may be set up after this machine. */
 const peersTimeoutMs = 10_000;
 const blockedTimeoutMs = 45_000;
 
 /** Applies until the member is running and in sync. After "fail", the installer returns to what ran before, if anything did. */
 export function decideWait(
-  { state, wasServing }: StartFacts,
+  { state, wasSafeToStop }: StartFacts,
   waitedMs: number,
 ): "wait" | "stop waiting" | "fail" {
   if (state === "blocked") return waitedMs > blockedTimeoutMs ? "fail" : "wait";
-  const timeoutMs = state === "waiting" && !wasServing ? peersTimeoutMs : startTimeoutMs;
+  const timeoutMs = state === "waiting" && !wasSafeToStop ? peersTimeoutMs : startTimeoutMs;
   return waitedMs > timeoutMs ? "stop waiting" : "wait";
 }
 
 /** Whether the wait ends with an error. The member is left running, because it may only be slow, or its peers may be down. */
-export function isOverdue({ state, wasServing }: StartFacts): boolean {
-  return state === "unreachable" || (wasServing && state !== "in sync");
+export function isOverdue({ state, wasSafeToStop }: StartFacts): boolean {
+  return state === "unreachable" || (wasSafeToStop && state !== "in sync");
 }
 
 export interface OutcomeFacts {
