@@ -139,6 +139,7 @@ export class Faults {
     return rng.below(3) === 0 ? this.#context.leader() : this.#pick(this.#running());
   }
 
+  // oxlint-disable-next-line complexity -- This is a flat switch with one case for each kind of fault.
   #strike(family: FaultFamily): void {
     if (family === "staleLeader") return this.#leaveLeaderBehind();
     const { rng, trace } = this.#context;

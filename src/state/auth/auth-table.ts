@@ -380,6 +380,7 @@ export class AuthTable {
     if (issuers !== undefined) this.#saveIssuers(issuers.list);
   }
 
+  // oxlint-disable-next-line complexity -- This is a flat switch with one case for each change.
   #change(change: AuthChange["change"]): RefusalName | undefined {
     switch (change.case) {
       case "enable":

@@ -29,6 +29,7 @@ interface Proposer extends Identity {
  * Returns why the caller may not run an operation, or undefined if it is permitted. Call it only while authentication
  * is enabled. A new kind of operation does not compile until it has a rule here.
  */
+// oxlint-disable-next-line complexity -- This is a flat switch with one rule for each operation.
 export function refusalOfOperation(
   context: AuthorizeContext,
   caller: Proposer,

@@ -247,6 +247,7 @@ export class JsonScanner {
   }
 
   /** Processes one byte. Returns false if the byte was not consumed because a top-level number ended before it. */
+  // oxlint-disable-next-line complexity -- This is a flat switch over the states of the scanner.
   #step(byte: number): boolean {
     switch (this.#state) {
       case State.Value:
