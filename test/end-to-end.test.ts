@@ -1,22 +1,23 @@
-/** One pass over three members of the built executable: gRPC, REST, the console, and the loss of members. */
+/**
+ * One pass over three real members: gRPC, REST, the console, and the loss of members. `npm test` starts them from the
+ * sources, and CI from the executable.
+ */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { KV, Lease, Watch } from "../src/proto/gen/etcd/rpc_pb";
 import { Visitor } from "./console/visitor";
 import { type Cluster, type ClusterMember, listed, startCluster } from "./tools/cluster";
-import { buildExecutable } from "./tools/executable";
 import { GrpcClient } from "./tools/grpc-client";
 import { runToEnd } from "./tools/install";
-import { startKeelson } from "./tools/server";
+import { keelsonCommand, startKeelson } from "./tools/server";
+import { slowTest } from "./tools/slow-test";
 import { untilAnswered } from "./tools/until";
 
-let executable: string;
 let cluster: Cluster;
 let members: readonly [ClusterMember, ClusterMember, ClusterMember];
 
 beforeAll(async () => {
-  executable = process.env["KEELSON_BINARY"] || buildExecutable();
   // With the default timeout, a busy machine could cause an election in the middle of a test.
-  cluster = await startCluster({ size: 3, executable, flags: ["--election-timeout=3000"] });
+  cluster = await startCluster({ size: 3, flags: ["--election-timeout=3000"] });
   members = [cluster.members[0]!, cluster.members[1]!, cluster.members[2]!];
 });
 afterAll(() => cluster.kill());
@@ -89,24 +90,34 @@ test("the console shows the members, serves its assets, and saves a key", async 
 
 test("ctl writes and reads", () => {
   const ctl = (...words: string[]) =>
-    runToEnd([executable, "ctl", "--endpoints", cluster.endpoints, "--command-timeout=30s", ...words]);
+    runToEnd([
+      ...keelsonCommand(),
+      "ctl",
+      "--endpoints",
+      cluster.endpoints,
+      "--command-timeout=30s",
+      ...words,
+    ]);
   expect(ctl("put", "ctl", "one")).toBe("OK\n");
   expect(ctl("get", "ctl")).toBe("ctl\none\n");
 });
 
-test("writes continue after the leader is killed, and survive a kill of all members", async () => {
+test("writes continue after the leader is killed", async () => {
   const leader = await cluster.leader();
   expect((await restPut(leader.clientUrl, "before", "kept")).ok).toBe(true);
   await leader.kill();
   const survivorUrl = cluster.running[0]!.clientUrl;
   await untilAnswered("a write succeeds", async () => (await restPut(survivorUrl, "after", "kept")).ok);
+  for (const key of ["before", "after"]) expect(await valuesOf(key)).toEqual(["kept", "kept"]);
+});
 
+slowTest("those writes survive a kill of all members", async () => {
   await cluster.kill();
   await Promise.all(members.map((member) => member.start({}, 60_000)));
   for (const key of ["before", "after"]) expect(await valuesOf(key)).toEqual(["kept", "kept", "kept"]);
 });
 
-test("the sources run without a build", async () => {
+slowTest("the sources run without a build", async () => {
   const server = await startKeelson({ executable: "", readyTimeoutMs: 60_000 });
   expect(server.command[1]).toEndWith("src/main.ts");
   await restPut(server.url, "sources", "one");

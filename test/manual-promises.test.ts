@@ -8,11 +8,10 @@ import { join } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
 import { topicGroups, topics } from "../src/console/manual";
 import { repositoryDir } from "./tools/install";
-import { pageText } from "./tools/manual";
+import { pageText, promiseComment } from "./tools/manual";
 
 const promiseWords =
   /\b(?:never|always|(?:is|are) (?:rejected|refused)|safe to|atomically|changes nothing|no data loss|(?:no|nothing)\b[^,]* (?:is|are) lost)\b/i;
-const commentPattern = /<!-- promise: (\S+) "(.*?)" -->/g;
 
 interface Sentence {
   /** The anchor of the nearest heading above it. */
@@ -26,7 +25,7 @@ interface Sentence {
 function sentencesOf(page: string): Sentence[] {
   const text = page
     .replaceAll(/```[\s\S]*?```/g, "")
-    .replaceAll(commentPattern, "✓")
+    .replaceAll(promiseComment, "✓")
     .replaceAll(/<!-- test: .*? -->/g, "")
     .replaceAll(/`[^`]*`/g, "CODE");
   return text.split(/^#+ /m).flatMap((part) => {
@@ -56,8 +55,9 @@ const unproven = (page: string): string[] =>
 /** Whether the file has a test with this title that is neither skipped nor left to do. */
 function hasTest(source: string, title: string): boolean {
   const at = source.search(new RegExp(`\\(\\s*["\`]${RegExp.escape(title)}["\`],`));
-  const calls = source.slice(0, Math.max(at, 0)).match(/^ *(?:test|isolatedTest|describe)\b[.\w]*/gm) ?? [];
-  return /^ *(?:test|isolatedTest)(?:\.concurrent)?(?:\.each|\.skipIf)?$/.test(calls.at(-1) ?? "");
+  const calls =
+    source.slice(0, Math.max(at, 0)).match(/^ *(?:test|slowTest|isolatedTest|describe)\b[.\w]*/gm) ?? [];
+  return /^ *(?:test|slowTest|isolatedTest)(?:\.concurrent)?(?:\.each|\.skipIf)?$/.test(calls.at(-1) ?? "");
 }
 
 const pages = topics
@@ -66,7 +66,7 @@ const pages = topics
 const guarantees = pageText("web/docs/guarantees.md");
 
 test("every test that a promise names exists", () => {
-  const named = pages.flatMap(({ text }) => [...text.matchAll(commentPattern)]);
+  const named = pages.flatMap(({ text }) => [...text.matchAll(promiseComment)]);
   expect(named).toHaveLength(pages.flatMap(({ text }) => text.match(/<!-- promise/g) ?? []).length);
   const missing = named.filter(
     ([, file, title]) =>

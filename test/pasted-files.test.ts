@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { slowTest } from "./tools/slow-test";
 import { generateIdentity, readIdentityFile } from "../src/base/crypto/age/keys";
 import { readRandomSecrets } from "../src/base/crypto/random-secrets";
 import { messageOf } from "../src/base/errors";
@@ -140,7 +141,7 @@ test.each([
   expect(JSON.stringify(parsed)).not.toContain(hex);
 });
 
-test("no YAML error quotes a value", () => {
+slowTest("no YAML error quotes a value", () => {
   const signs = ["", ..."!&*|>%@`\"'[{]},?-:#\\", "!!", "!a!", "!<", '"\\', "|2", "\n%", "\n%YAML ", "\n"];
   for (const before of signs)
     for (const after of ["", "!", " x", ": x", '"'])

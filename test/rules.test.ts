@@ -57,7 +57,7 @@ function checkedBy(path: string, text: string): string[] {
   if (!path.endsWith(".ts") || !(isTest || isJudge(path)) || idsIn(text).length === 0) return [];
   // This removes the comments.
   const code = transpiler.transformSync(text);
-  const titles = code.matchAll(/(?:\b(?:test|describe)(?:\.\w+\(.*\))?\(\s*|^ +title: )["'`](.+)/gm);
+  const titles = code.matchAll(/(?:\b(?:test|slowTest|describe)(?:\.\w+\(.*\))?\(\s*|^ +title: )["'`](.+)/gm);
   const reports = isJudge(path) ? code.matchAll(/["'`]([RPEWL]\d+): /g) : [];
   return [...titles, ...reports].flatMap(([, words]) => idsIn(words!));
 }

@@ -1,6 +1,6 @@
 /**
- * `npm test`, and with `--system`, `--full` or `--conformance` the other test commands. Other arguments select the files
- * whose path contains one of them, or parts of the full level. The last line is "N passed, N failed", after a list of
+ * `npm test`, and with a flag such as `--ci` the other test commands. Other arguments select the files whose path
+ * contains one of them, or subjects, or parts of the full level. The last line is "N passed, N failed", after a list of
  * the failures.
  */
 import { availableParallelism } from "node:os";
@@ -10,16 +10,19 @@ import { shortRunSettings } from "./runtime/short-run";
 import { buildExecutable } from "./tools/executable";
 import { addTally, emptyTally, type Tally } from "./tools/junit";
 import { testTimeoutMs } from "./tools/level";
-import { installSystemTools, quickPath, systemPlan } from "./tools/requirements";
+import { installSystemTools, unitTestPath, systemPlan } from "./tools/requirements";
 import { lanesMax, runInLanes } from "./tools/scheduler";
+import { subjects } from "./tools/subjects";
 import {
   exclusiveFiles,
   isPart,
+  isSystemFile,
   partNames,
   processesOf,
   startsWithAny,
   type Suite,
   suiteCommands,
+  suiteLevels,
   suiteOf,
   testFiles,
 } from "./tools/suites";
@@ -28,25 +31,23 @@ import { runTestProcess } from "./tools/test-process";
 const { values, positionals: filters } = parseArgs({
   options: {
     system: { type: "boolean" },
+    ci: { type: "boolean" },
+    subject: { type: "boolean" },
     full: { type: "boolean" },
     conformance: { type: "boolean" },
     plan: { type: "boolean" },
   },
   allowPositionals: true,
 });
-const suite: Suite = (["conformance", "full", "system"] as const).find((name) => values[name]) ?? "quick";
-const level = values.full || values.conformance ? "full" : "ci";
+const suite: Suite =
+  (["conformance", "full", "subject", "ci", "system"] as const).find((name) => values[name]) ?? "quick";
+const level = suiteLevels[suite];
 /** A few selected files should not wait for a build, or for tools that they do not need. */
 const selectsPaths = filters.some((filter) => !isPart(suite, filter));
 
-function useExecutable(): void {
-  process.env["KEELSON_BINARY"] ??= buildExecutable();
-}
-
-async function runQuick(files: readonly string[]): Promise<Tally> {
-  if (!selectsPaths) useExecutable();
+async function runUnit(files: readonly string[]): Promise<Tally> {
   return runTestProcess({
-    name: suiteCommands.quick,
+    name: "unit tests",
     files,
     flags: [
       "--dots",
@@ -57,12 +58,11 @@ async function runQuick(files: readonly string[]): Promise<Tally> {
       // The timeout that `tools/preload.ts` sets applies only to the first file of a process.
       `--timeout=${testTimeoutMs(level === "full")}`,
     ],
-    env: { ...shortRunSettings, TEST_SUITE: "quick", TEST_LEVEL: level, PATH: quickPath() },
+    env: { ...shortRunSettings, TEST_SUITE: "unit", TEST_LEVEL: level, PATH: unitTestPath() },
   });
 }
 
 async function runSystem(files: readonly string[]): Promise<Tally> {
-  useExecutable();
   const total = emptyTally();
   const finished: { readonly cpuSeconds: number; readonly line: string }[] = [];
   let finishedFiles = 0;
@@ -100,17 +100,23 @@ function reportOtherSuites(filter: string): void {
       `"${filter}" matches no test file${values.full ? ` and no part: ${partNames.join(", ")}` : ""}`,
     );
   if (level === "full" && isSelected) return;
-  for (const other of new Set(matched.map(suiteOf)))
-    if (other !== suite)
-      console.log(`"${filter}" matches tests of another command: ${suiteCommands[other]} ${filter}`);
+  for (const other of new Set(matched.filter((file) => !files.includes(file)).map(suiteOf)))
+    console.log(`"${filter}" matches tests of another command: ${suiteCommands[other]} ${filter}`);
 }
 
+function requireKnownSubjects(): void {
+  const unknown = filters.find((filter) => !subjects.has(filter));
+  if (filters.length > 0 && unknown === undefined) return;
+  const problem = unknown === undefined ? "missing subject" : `unknown subject "${unknown}"`;
+  console.log(`${problem}: use one or more of ${[...subjects.keys()].join(", ")}\n0 passed, 1 failed`);
+  process.exit(1);
+}
+
+if (suite === "subject") requireKnownSubjects();
 const files = testFiles(suite, filters);
 // A filter that selects nothing must not look like a success.
 const unmatched = filters.filter((filter) => testFiles(suite, [filter]).length === 0).length;
-const { quick = [], system = [] } = Object.groupBy(files, (file) =>
-  suiteOf(file) === "quick" ? "quick" : "system",
-);
+const { unit = [], system = [] } = Object.groupBy(files, (file) => (isSystemFile(file) ? "system" : "unit"));
 // The simulator needs nothing, and the outside suites build their own programs.
 const needsTools = system.some((file) => !startsWithAny(file, ["test/sim/", "test/conformance/"]));
 if (needsTools) console.log(`${systemPlan(system, level === "full")}\n`);
@@ -121,8 +127,12 @@ if (values.plan) {
 }
 if (needsTools && !selectsPaths) installSystemTools(system, level === "full");
 
+// Without an executable, the tests start members from the sources.
+const needsExecutable = system.length > 0 || (level !== "quick" && !selectsPaths);
+if (needsExecutable) process.env["KEELSON_BINARY"] ??= buildExecutable();
+
 const total = emptyTally();
-if (quick.length > 0) addTally(total, await runQuick(quick));
+if (unit.length > 0) addTally(total, await runUnit(unit));
 if (system.length > 0) addTally(total, await runSystem(system));
 for (const failure of total.failures) console.log(`\nFAILED ${failure}`);
 console.log(`\n${files.length} files in ${process.uptime().toFixed(0)} s`);

@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { slowTest } from "./tools/slow-test";
 import { generateIdentity, readIdentityFile } from "../src/base/crypto/age/keys";
 import { messageOf } from "../src/base/errors";
 import { pathOrHidden } from "../src/base/files/secret-path";
@@ -87,7 +88,7 @@ function outputOf(words: readonly string[], environment: Environment = {}): stri
 
 const configFile = join(scratchDir("secret-settings"), "keelson.json");
 
-test.each(flagNames.filter(secrecyOf))("the server never shows a secret in --%s", (name) => {
+slowTest.each(flagNames.filter(secrecyOf))("the server never shows a secret in --%s", (name) => {
   const others = /^(?:cluster|restore)-/.test(name) ? ["--peers=127.0.0.1:1"] : [];
   for (const sample of samples[secrecyOf(name)!]) {
     writeFileSync(configFile, JSON.stringify({ [name]: sample }));

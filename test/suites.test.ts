@@ -3,20 +3,23 @@ import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { Glob } from "bun";
+import { slowTest } from "./tools/slow-test";
 import { fullOnlyPaths } from "./tools/full-only";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { pageText } from "./tools/manual";
-import { quickPath } from "./tools/requirements";
+import { unitTestPath } from "./tools/requirements";
 import { scratchDir } from "./tools/server";
+import { slowUnitPaths } from "./tools/slow-files";
+import { subjects } from "./tools/subjects";
 import {
   exclusiveFiles,
+  isSystemFile,
   isTestFile,
   partNames,
   partPaths,
   processesOf,
   runtimePaths,
   slowPaths,
-  suiteOf,
   testFiles,
 } from "./tools/suites";
 
@@ -36,6 +39,34 @@ test("every file that bun test would run belongs to exactly one part of the full
   );
   expect(all).toContain("test/suites.test.ts");
   expect(partNames.flatMap((part) => testFiles("full", [part])).sort()).toEqual(all);
+});
+
+test("CI runs every unit test file, including those that are too slow for npm test", () => {
+  const unit = testFiles("full", ["unit"]);
+  expect(testFiles("ci")).toEqual([...unit, ...testFiles("system")].sort());
+  expect(slowUnitPaths.filter((path) => !unit.some((file) => file.startsWith(path)))).toEqual([]);
+});
+
+test("every file belongs to a subject of tools/subjects.ts, and every word there selects a file", () => {
+  const [all, selected] = [testFiles("full"), testFiles("subject", [...subjects.keys()])];
+  expect(all.filter((file) => !selected.includes(file))).toEqual([]);
+  const words = [...subjects.values()].flat();
+  expect(words.filter((word) => !all.some((file) => file.includes(word)))).toEqual([]);
+});
+
+slowTest("a subject selects files of all levels, and an unknown or missing one runs nothing", () => {
+  const plan = runBun(["test/run.ts", "--subject", "--plan", "tools"]).stdout;
+  expect(plan.split("\n")).toContainValues(["test/tidy.test.ts", "test/tools/test-process.test.ts"]);
+  expect(testFiles("subject", ["installer"])).toContainValues([
+    "src/command/init/service/settings.test.ts",
+    "test/deploy/systemd/systemd.system.test.ts",
+    "test/deploy/systemd/install-seeds.system.test.ts",
+  ]);
+  for (const names of [[], ["tools", "wotches"]])
+    expect(runBun(["test/run.ts", "--subject", "--plan", ...names])).toMatchObject({
+      stdout: expect.stringMatching(/^(?:missing|unknown) subject.* watches\n0 passed, 1 failed\n$/),
+      exitCode: 1,
+    });
 });
 
 /** For each subject of `src/README.md`, one of its system tests. */
@@ -77,8 +108,8 @@ const subjectTests = {
 
 test("CI has a system test of every subject, a browser, faults, an upgrade and a robustness run", () => {
   const table = /^## Subjects$[^#]*/m.exec(pageText("src/README.md"))![0];
-  const subjects = Array.from(table.matchAll(/^\| (.+?) +\|/gm), ([, subject]) => subject!).slice(2);
-  expect(Object.keys(subjectTests)).toEqual(subjects);
+  const listed = Array.from(table.matchAll(/^\| (.+?) +\|/gm), ([, subject]) => subject!).slice(2);
+  expect(Object.keys(subjectTests)).toEqual(listed);
   const others = ["console/cluster", "faults/scenarios", "compat/upgrade", "conformance/robustness/short"];
   const inCi = testFiles("system");
   const required = [...Object.values(subjectTests), ...others].map((name) => `test/${name}.test.ts`);
@@ -100,13 +131,13 @@ test("the scheduled workflow runs every part, and a release waits for it", () =>
 });
 
 test("the lists of paths name system tests that exist", () => {
-  const files = testFiles("full").filter((file) => suiteOf(file) !== "quick");
+  const files = testFiles("full").filter(isSystemFile);
   const lists = [exclusiveFiles, fullOnlyPaths, runtimePaths, slowPaths, ...Object.values(partPaths)];
   expect(lists.flat().filter((path) => !files.some((file) => file.startsWith(path)))).toEqual([]);
 });
 
 test("each system test file runs once, slow ones first, and only those of rest/ share a process", () => {
-  const files = testFiles("full").filter((file) => suiteOf(file) !== "quick");
+  const files = testFiles("full").filter(isSystemFile);
   const processes = processesOf(files);
   expect(processes.flat().toSorted()).toEqual(files);
   expect(processes[0]![0]).toStartWith(slowPaths[0]!);
@@ -115,15 +146,15 @@ test("each system test file runs once, slow ones first, and only those of rest/ 
   expect(new Set(sharing.map((file) => dirname(file)))).toEqual(new Set(["test/rest"]));
 });
 
-test.each(["robustness", "kubernetes"])("without Go, the part %s fails and names it", (part) => {
-  const env = { PATH: quickPath(), XDG_CACHE_HOME: scratchDir("cache"), KEELSON_BINARY: "" };
+slowTest.each(["robustness", "kubernetes"])("without Go, the part %s fails and names it", (part) => {
+  const env = { PATH: unitTestPath(), XDG_CACHE_HOME: scratchDir("cache"), KEELSON_BINARY: "" };
   const { stdout, stderr, exitCode } = runBun(["test/run.ts", "--full", part], env);
   expect(stdout + stderr).toContain("go is not on the PATH: install it and try again");
   expect(stdout).toMatch(/\n0 passed, [1-9] failed\n$/);
   expect(exitCode).toBe(1);
 });
 
-test("a quick test fails if it asks for root or a tool, even one that is installed", () => {
+slowTest("a unit test fails if it asks for root or a tool, even one that is installed", () => {
   const file = join(scratchDir("guard"), "guard.test.ts");
   const source = (path: string): string => JSON.stringify(join(import.meta.dir, path));
   writeFileSync(
@@ -137,19 +168,20 @@ test("a quick test fails if it asks for root or a tool, even one that is install
      test("builds", () => void etcdTool.ensure());
      test("runs", () => void Bun.spawnSync(["tar", "--version"]));`,
   );
-  const { stderr } = runBun(["test", file], { TEST_SUITE: "quick", PATH: quickPath() });
-  for (const need of ["root", "curl", "etcd"]) expect(stderr).toContain(`npm test must not need ${need}`);
+  const { stderr } = runBun(["test", file], { TEST_SUITE: "unit", PATH: unitTestPath() });
+  for (const need of ["root", "curl", "etcd"]) expect(stderr).toContain(`a unit test must not need ${need}`);
   expect(stderr).toMatch(/ 0 pass\n 4 fail\n/);
 });
 
-test("an argument selects files", () => {
+slowTest("an argument selects files", () => {
   const { stdout, exitCode } = runBun(["test/run.ts", "tools/junit"]);
   expect(stdout).toMatch(/\n1 files in \d+ s\n[1-9]\d* passed, 0 failed\n$/);
   expect(exitCode).toBe(0);
 });
 
-test.each([
+slowTest.each([
   ["test/rest/kv", "matches tests of another command: npm run test:system test/rest/kv"],
+  ["test/generated", "matches tests of another command: npm run test:ci test/generated"],
   ["sim/batch", "matches tests of another command: npm run test:full sim/batch"],
   ["no-such-file", "matches no test file"],
 ])("npm test %s fails, and says why", (filter, reason) => {
@@ -158,18 +190,18 @@ test.each([
   expect(exitCode).toBe(1);
 });
 
-test("--plan lists the selected files, and fails for an unknown part", () => {
+slowTest("--plan lists the selected files, and fails for an unknown part", () => {
   const plan = (...args: string[]) => runBun(["test/run.ts", "--plan", ...args]);
   const stdout = "test/conformance/kubernetes/storage.test.ts\n";
   for (const command of ["--full", "--conformance"])
     expect(plan(command, "kubernetes")).toMatchObject({ stdout, exitCode: 0 });
   expect(plan("--full", "simulater")).toMatchObject({
-    stdout: expect.stringContaining("quick, simulator"),
+    stdout: expect.stringContaining("unit, simulator"),
     exitCode: 1,
   });
 });
 
-test("the npm package has the sources, and neither tests nor their support", () => {
+slowTest("the npm package has the sources, and neither tests nor their support", () => {
   const output = runToEnd(["npm", "pack", "--dry-run", "--json", "--offline", "--cache", scratchDir("npm")]);
   const [{ files }] = JSON.parse(output) as [{ files: { path: string }[] }];
   const packed = new Set(files.map(({ path }) => path));

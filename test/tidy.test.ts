@@ -184,7 +184,7 @@ test("no markers of unfinished work, no silenced checks", () => {
   expect(sources.filter(({ text }) => marker.test(text)).map(({ path }) => path)).toEqual([]);
 });
 
-/** Why: assertions on elapsed time are flaky on slow machines (`test/README.md`, "Time in tests"). */
+/** Why: assertions on elapsed time are flaky on slow machines (`test/tools/README.md`, "Time in tests"). */
 test("no test limits a duration that it measured itself", () => {
   const measures = /(?:performance\.now|Date\.now|Bun\.nanoseconds)\(\) - [a-zA-Z_]+|\bhrtime\b|\bcpuUsage\b/;
   const isHarmless = /\btoBeGreaterThan|new Date\(/;
@@ -204,7 +204,7 @@ test("no test limits a duration that it measured itself", () => {
 /** The formatter puts the first and the last line of a call at the same indentation. */
 const testsAndHooks = sources.flatMap(({ path, text }) =>
   Array.from(
-    text.matchAll(/^( *)(?:test|(?:before|after)(?:All|Each))[.(](?:.*;$|.*\n(?:.*\n)*?\1\S.*;$)/gm),
+    text.matchAll(/^( *)(?:test|slowTest|(?:before|after)(?:All|Each))[.(](?:.*;$|.*\n(?:.*\n)*?\1\S.*;$)/gm),
     ([code, indent]) => ({ place: `${path}: ${code.split("\n")[0]!.trim()}`, code, indent: indent! }),
   ),
 );
@@ -224,7 +224,7 @@ test("no test or hook sets its own timeout", () => {
 test("no test returns early", () => {
   const found = testsAndHooks.filter(
     ({ code, indent }) =>
-      /^ *test/.test(code) && new RegExp(`^${indent}  if \\(.*\\) return;$`, "m").test(code),
+      /^ *(?:test|slowTest)/.test(code) && new RegExp(`^${indent}  if \\(.*\\) return;$`, "m").test(code),
   );
   expect(found.map(({ place }) => place)).toEqual([]);
 });

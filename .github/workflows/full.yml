@@ -21,7 +21,7 @@ jobs:
       matrix:
         part:
           [
-            quick,
+            unit,
             simulator,
             compat,
             console,

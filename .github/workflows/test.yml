@@ -28,8 +28,8 @@ jobs:
       - run: npm run check
       - run: npm test
 
-  system:
-    name: System tests
+  ci:
+    name: Unit and system tests
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     # The tests install Debian's packages, mount small file systems and create network namespaces.
@@ -51,4 +51,4 @@ jobs:
         with:
           init-shell: none
       - run: npm ci
-      - run: npm run test:system
+      - run: npm run test:ci

@@ -1,6 +1,7 @@
 import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
 import { create, toBinary } from "@bufbuild/protobuf";
+import { slowTest } from "../../test/tools/slow-test";
 import { scratchDir } from "../../test/tools/server";
 import {
   AlarmRequest_AlarmAction as AlarmAction,
@@ -92,7 +93,7 @@ test("a write rejected by an alarm raised before the backup is also rejected on 
   expect(await restored(cluster, {})).toEqual({ ...contentOf(cluster.state), revision: 2 });
 });
 
-test("a backlog is split into segments, and points outside the archive are rejected", async () => {
+slowTest("a backlog is split into segments, and points outside the archive are rejected", async () => {
   const cluster = new TestCluster();
   const runner = cluster.elect(archiving);
   const beganAtMs = cluster.nowMs;
@@ -208,7 +209,7 @@ test.each(
   },
 );
 
-test.each(
+slowTest.each(
   ["a change", "a setup", "a lost race", "a third write", "the upgrade"].flatMap((next) =>
     ["repeated", "first"].map((deletion) => [deletion, next] as const),
   ),

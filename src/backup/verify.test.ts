@@ -1,5 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { join } from "node:path";
+import { slowTest } from "../../test/tools/slow-test";
 import { scratchDir } from "../../test/tools/server";
 import { extractArchive } from "../../test/tools/archive";
 import { generateIdentity, parseIdentities } from "../base/crypto/age/keys";
@@ -124,7 +125,7 @@ test("a series of release 0.2.0 is restored, and the result says that it has no 
 
 const noUsers = { enabled: false, revision: 2n, users: [], roles: [] };
 
-test.each<[string, () => Disposable]>([
+slowTest.each<[string, () => Disposable]>([
   ["leases", () => spyOn(EtcdDatabase.prototype, "leases").mockReturnValue([])],
   ["auth user", () => spyOn(EtcdDatabase.prototype, "auth").mockReturnValue(noUsers)],
   ["auth password revision", () => spyOn(SettingsTable.prototype, "import").mockReturnValue()],

@@ -3,6 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { slowTest } from "../../test/tools/slow-test";
 import { generateIdentity } from "../base/crypto/age/keys";
 import { flagNames, isOwnFlag } from "./flags";
 import { parseCommandLine } from "./parse";
@@ -77,7 +78,7 @@ function outcome(argv: readonly string[], environment: Given = {}): unknown {
   return { ...parsed.options, configFile: undefined, effectiveFlags: undefined, settingOrigins: undefined };
 }
 
-test.each(flagNames.filter(isOwnFlag))("%s is used or reported, from every source", (name) => {
+slowTest.each(flagNames.filter(isOwnFlag))("%s is used or reported, from every source", (name) => {
   const [value, required = {}] = samples[name] ?? ["/b"];
   const own = { [name]: value };
   const variable = `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`;

@@ -3,6 +3,7 @@
  * `KEELSON_SEED=17` only that one. A failing seed gets a test of its own below.
  */
 import { expect, test } from "bun:test";
+import { byLevel } from "../../test/tools/level";
 import { runSeed, type RunSummary } from "./test-support/random-network";
 
 const seedsRegular = 500;
@@ -20,7 +21,8 @@ function run(seed: number): RunSummary {
 test("[R1–R9, R13–R15] hold at every step under random schedules, and a healed network makes progress", () => {
   const { KEELSON_SEED, KEELSON_SEEDS } = process.env;
   const first = KEELSON_SEED === undefined ? 1 : Number(KEELSON_SEED);
-  const count = KEELSON_SEED === undefined ? Number(KEELSON_SEEDS ?? seedsRegular) : 1;
+  const count =
+    KEELSON_SEED === undefined ? Number(KEELSON_SEEDS ?? byLevel({ quick: 10, ci: seedsRegular })) : 1;
   const totals: Record<string, number> = {};
   for (let seed = first; seed < first + count; seed++) {
     const { counts } = run(seed);

@@ -5,6 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
+import { byLevel } from "../../test/tools/level";
 import { Cluster } from "../../test/sim/cluster";
 import { fairWeather, type Weather } from "../../test/sim/network";
 import { messageOf, StoreError } from "../base/errors";
@@ -189,7 +190,7 @@ function run(seed: number, size: number): Run {
 test.each([3, 5])("[P1] [P18] %i members report correct outcomes under faults", (size) => {
   const told = { done: 0, never: 0, unknown: 0, pending: 0 };
   let reads = 0;
-  const seeds = Number(process.env.KEELSON_SEEDS ?? 20);
+  const seeds = Number(process.env.KEELSON_SEEDS ?? byLevel({ quick: 1, ci: 20 }));
   for (let seed = 1; seed <= seeds; seed++) {
     try {
       const finished = run(seed, size);

@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
+import { byLevel } from "../../test/tools/level";
+import { slowTest } from "../../test/tools/slow-test";
 import { setTraps } from "../../test/sim/traps";
 import { World } from "../../test/sim/world";
 import { refuse } from "../base/errors";
@@ -95,7 +97,7 @@ describe("a member performs I/O only through its ports", () => {
   });
 
   test("[P1] every acknowledged write survives a power failure, and the revision never decreases", () => {
-    for (let seed = 1; seed <= 40; seed++) {
+    for (let seed = 1; seed <= byLevel({ quick: 3, ci: 40 }); seed++) {
       const world = new World(seed);
       let acknowledged = 0;
       let highest = 0;
@@ -346,7 +348,7 @@ describe("a member performs I/O only through its ports", () => {
     expect(texts.filter((text) => text.includes("the database disk has free space again"))).toHaveLength(1);
   });
 
-  test("changes buffered for a full data disk stay within the memory limit", () => {
+  slowTest("changes buffered for a full data disk stay within the memory limit", () => {
     const world = new World();
     const member = world.start();
     world.fillDataDisk(true);
@@ -385,18 +387,21 @@ describe("a member performs I/O only through its ports", () => {
     expect(world.fatal).toEqual([]);
   });
 
-  test("[P1] entries that are durable but not known to be committed survive, however many they are", () => {
-    const world = new World();
-    // The log must not need a second segment: creating one would wait for a sync that never completes.
-    const member = world.start({ logSegmentBytes: 64 * 1024 ** 2 });
-    world.muteSyncs();
-    for (let i = 0; i < 30; i++) member.write(put(`key-${i}`, "x".repeat(1_000_000))).catch(() => {});
-    world.clock.run(1_000);
-    expect(keys(member)).toBe(0);
-    world.crash();
-    expect(keys(world.start())).toBe(30);
-    expect(world.fatal).toEqual([]);
-  });
+  slowTest(
+    "[P1] entries that are durable but not known to be committed survive, however many they are",
+    () => {
+      const world = new World();
+      // The log must not need a second segment: creating one would wait for a sync that never completes.
+      const member = world.start({ logSegmentBytes: 64 * 1024 ** 2 });
+      world.muteSyncs();
+      for (let i = 0; i < 30; i++) member.write(put(`key-${i}`, "x".repeat(1_000_000))).catch(() => {});
+      world.clock.run(1_000);
+      expect(keys(member)).toBe(0);
+      world.crash();
+      expect(keys(world.start())).toBe(30);
+      expect(world.fatal).toEqual([]);
+    },
+  );
 
   test("a txn of the maximum nesting depth survives log replay", () => {
     const world = new World();
@@ -433,21 +438,24 @@ describe("a member performs I/O only through its ports", () => {
     expect(second.state.revision).toBe(201);
   });
 
-  test("a lease that expires during an apply backlog is revoked later, and the member keeps running", () => {
-    const world = new World();
-    const member = world.start();
-    world.clock.settle(member.write(grant(7n, 5)));
-    world.clock.settle(member.write(put("a", "value", 7n)));
-    const release = world.holdApply();
-    for (let i = 0; i <= committedUnappliedMax; i++) member.write(put("b")).catch(() => {});
-    world.clock.run(6_000);
-    expect(world.logged.map(({ message }) => message)).toContain("an internal proposal failed");
-    release();
-    world.clock.run(5_000);
-    expect(member.state.leases.info(7n)).toBeUndefined();
-    expect(keys(member)).toBe(1);
-    expect(world.fatal).toEqual([]);
-  });
+  slowTest(
+    "a lease that expires during an apply backlog is revoked later, and the member keeps running",
+    () => {
+      const world = new World();
+      const member = world.start();
+      world.clock.settle(member.write(grant(7n, 5)));
+      world.clock.settle(member.write(put("a", "value", 7n)));
+      const release = world.holdApply();
+      for (let i = 0; i <= committedUnappliedMax; i++) member.write(put("b")).catch(() => {});
+      world.clock.run(6_000);
+      expect(world.logged.map(({ message }) => message)).toContain("an internal proposal failed");
+      release();
+      world.clock.run(5_000);
+      expect(member.state.leases.info(7n)).toBeUndefined();
+      expect(keys(member)).toBe(1);
+      expect(world.fatal).toEqual([]);
+    },
+  );
 
   test("a member that cannot publish its attributes retries periodically, and can still stop", () => {
     const world = new World();

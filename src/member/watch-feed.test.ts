@@ -1,5 +1,6 @@
 import { expect, spyOn, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
+import { slowTest } from "../../test/tools/slow-test";
 import { Cluster } from "../../test/sim/cluster";
 import { World } from "../../test/sim/world";
 import {
@@ -97,7 +98,7 @@ function watchBurst({
   };
 }
 
-test.each([{}, { pausedWrites: 200 }, { fairScheduling: false }])(
+slowTest.each([{}, { pausedWrites: 200 }, { fairScheduling: false }])(
   "writes do not outrun a client that keeps reading: %j",
   (options) => expect(watchBurst(options).missing).toBeLessThan(50),
 );
@@ -107,7 +108,7 @@ test.each([{ turnBytes: 0 }, { turnBytes: 24 * 1024 }, { replays: true }])(
   (options) => expect(watchBurst(options).pacedTurns).toBeLessThan(10),
 );
 
-test("writes wait only briefly for a client that resumes after a long pause", () => {
+slowTest("writes wait only briefly for a client that resumes after a long pause", () => {
   const pausedWrites = 2_000;
   const { tookMs } = watchBurst({ pausedWrites, turnBytes: 0 });
   expect(watchBurst({ pausedWrites }).tookMs - tookMs).toBeLessThan(30);

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { slowTest } from "../../test/tools/slow-test";
 import { dependencies } from "../../package.json";
 import { pageText } from "../../test/tools/manual";
 import { newestLevel } from "../base/feature-level";
@@ -59,35 +60,38 @@ test("a tag of another version, or a missing flag, is refused in one line", () =
   }
 });
 
-test("the files of a release have their checksums, and the SBOM lists the runtime but no test tools", () => {
-  // Only this machine's target, because Bun downloads the runtime for any other.
-  const target = `${process.platform}-${process.arch}`;
-  const out = join(folder, "files");
-  const flags = [tag, repositoryUrl, `--out=${out}`, `--target=${target}`];
-  expect(script("files.ts", ...flags)).toMatchObject({ code: 0 });
-  const published = [`keelson-${keelsonVersion}-${target}`, `keelson-${keelsonVersion}.cdx.json`];
-  const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
-  expect(readdirSync(out).sort()).toEqual(["NOTES.md", "SHA256SUMS", ...licenses, ...published].sort());
-  const sumOf = (name: string) =>
-    createHash("sha256")
-      .update(readFileSync(join(out, name)))
-      .digest("hex");
-  expect(readFileSync(join(out, "SHA256SUMS"), "utf8")).toBe(
-    [...licenses, ...published].map((name) => `${sumOf(name)}  ${name}\n`).join(""),
-  );
-  expect(Bun.spawnSync([join(out, published[0]!), "version"]).stdout.toString()).toContain(keelsonVersion);
+slowTest(
+  "the files of a release have their checksums, and the SBOM lists the runtime but no test tools",
+  () => {
+    // Only this machine's target, because Bun downloads the runtime for any other.
+    const target = `${process.platform}-${process.arch}`;
+    const out = join(folder, "files");
+    const flags = [tag, repositoryUrl, `--out=${out}`, `--target=${target}`];
+    expect(script("files.ts", ...flags)).toMatchObject({ code: 0 });
+    const published = [`keelson-${keelsonVersion}-${target}`, `keelson-${keelsonVersion}.cdx.json`];
+    const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
+    expect(readdirSync(out).sort()).toEqual(["NOTES.md", "SHA256SUMS", ...licenses, ...published].sort());
+    const sumOf = (name: string) =>
+      createHash("sha256")
+        .update(readFileSync(join(out, name)))
+        .digest("hex");
+    expect(readFileSync(join(out, "SHA256SUMS"), "utf8")).toBe(
+      [...licenses, ...published].map((name) => `${sumOf(name)}  ${name}\n`).join(""),
+    );
+    expect(Bun.spawnSync([join(out, published[0]!), "version"]).stdout.toString()).toContain(keelsonVersion);
 
-  const sbom = JSON.parse(readFileSync(join(out, published[1]!), "utf8"));
-  expect(sbom.metadata.component).toMatchObject({ name: "keelson", version: keelsonVersion });
-  const packages = sbom.components.map((component: { "bom-ref": string }) => component["bom-ref"]);
-  expect(packages).toContain(`bun@${dependencies.bun}`);
-  expect(packages.filter((name: string) => /^(?:oxlint|playwright-core)@/.test(name))).toEqual([]);
+    const sbom = JSON.parse(readFileSync(join(out, published[1]!), "utf8"));
+    expect(sbom.metadata.component).toMatchObject({ name: "keelson", version: keelsonVersion });
+    const packages = sbom.components.map((component: { "bom-ref": string }) => component["bom-ref"]);
+    expect(packages).toContain(`bun@${dependencies.bun}`);
+    expect(packages.filter((name: string) => /^(?:oxlint|playwright-core)@/.test(name))).toEqual([]);
 
-  expect(script("files.ts", ...flags)).toMatchObject({
-    code: 2,
-    errors: expect.stringContaining("not empty"),
-  });
-});
+    expect(script("files.ts", ...flags)).toMatchObject({
+      code: 2,
+      errors: expect.stringContaining("not empty"),
+    });
+  },
+);
 
 test("the notices have the license of each dependency, of the libraries in Bun, and of the fonts and icons", () => {
   const out = join(folder, "notices");

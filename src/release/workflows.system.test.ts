@@ -28,7 +28,7 @@ test("the workflows call the checks, the test commands and the release scripts",
     "test",
     "test:full",
     "test:newest-bun",
-    "test:system",
+    "test:ci",
   ]);
   expect(Object.keys(scripts)).toEqual(expect.arrayContaining(called));
 });

@@ -4,6 +4,7 @@
  */
 import { expect, test } from "bun:test";
 import { createHash } from "node:crypto";
+import { slowTest } from "../../test/tools/slow-test";
 import type { Idempotency } from "../base/domain/idempotency";
 import { CapturingLogger } from "../base/test-support";
 import type { ApiServices } from "../service/services";
@@ -88,14 +89,14 @@ test("a path is not normalized during routing", async () => {
   }
 });
 
-test("the pages of the OpenAPI plugin are not served", async () => {
+slowTest("the pages of the OpenAPI plugin are not served", async () => {
   const fresh = new RestApi({ services: {} as ApiServices, log: new CapturingLogger() });
   expect(await fresh.document()).toContain('"/api/v1/kv/{key}"');
   for (const path of ["/swagger", "/swagger/json"])
     expect(await fresh.methodsOf(`/api/v1${path}`)).toEqual([]);
 });
 
-test("the OpenAPI document is not written on the main thread", async () => {
+slowTest("the OpenAPI document is not written on the main thread", async () => {
   await new RestApi({ services: {} as ApiServices, log: new CapturingLogger() }).document();
   const loaded = (name: string) => Object.keys(require.cache).some((path) => path.includes(name));
   expect([loaded("/elysia/"), loaded("@elysiajs/swagger")]).toEqual([true, false]);

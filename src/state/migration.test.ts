@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
+import { byLevel } from "../../test/tools/level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { openStateDatabase } from "../storage/sqlite";
@@ -110,6 +111,6 @@ test("a modified batch is rejected, or leaves a store that can be reopened", () 
     expect(hashOf(state)).toEqual(hashOf(restarted(state)));
     state.database.close(true);
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  fc.assert(property, { seed: 1, numRuns: byLevel({ quick: 30, ci: 300 }) });
   expect([...outcomes]).toEqual(expect.arrayContaining(["taken", "badMove"]));
 });

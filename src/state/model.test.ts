@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
+import { byLevel } from "../../test/tools/level";
 import { refuseCommits } from "../../test/sim/databases";
 import { KvModel, modelRecord, type ModelOpAnswer, type ModelTxn } from "../../test/model/kv-model";
 import { crc32c } from "../base/checksum";
@@ -23,7 +24,7 @@ import { unpack } from "./mvcc/packed-record";
 import { StateMachine } from "./state-machine";
 import { checkTxn } from "./txn/validate";
 
-const runs = Number(process.env["KEELSON_MODEL_RUNS"] ?? 150);
+const runs = Number(process.env["KEELSON_MODEL_RUNS"] ?? byLevel({ quick: 15, ci: 150 }));
 
 const names = ["a", "a\0", "ab", "b", "b\xff", "c", "\xff"];
 const bytes = (text: string): Uint8Array => Buffer.from(text, "latin1");

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
+import { slowTest } from "../../test/tools/slow-test";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { ConnectionLimit } from "./connection-limit";
 import { GrpcServer } from "./grpc/server";
@@ -143,7 +144,7 @@ describe("one port", () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  test("leaks nothing after thousands of connections open and close in every way", async () => {
+  slowTest("leaks nothing after thousands of connections open and close in every way", async () => {
     const { listener, grpc, port } = await both();
     const connections = process.env["KEELSON_TEST_HEAVY"] === undefined ? 1_500 : 10_000;
     const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", "latin1");

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { byLevel } from "../../test/tools/level";
 import { SeededRng } from "../base/rng";
 import { endOfKeys, IntervalIndex } from "./interval-index";
 
@@ -11,7 +12,7 @@ test("W5 W12 the index finds exactly the ranges that hold a key, through inserts
     for (let i = rng.below(4); i >= 0; i--) text += String.fromCharCode(rng.below(4) * 85);
     return text;
   };
-  for (let step = 0; step < 4_000; step++) {
+  for (let step = 0; step < byLevel({ quick: 800, ci: 4_000 }); step++) {
     if (rng.below(5) < 3 || ranges.size === 0) {
       const [a, b] = [key(), rng.below(5) === 0 ? endOfKeys : key()];
       if (a === b) continue;

@@ -1,4 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
+import { slowTest } from "../../test/tools/slow-test";
 import { WatchHub } from "./hub";
 import {
   createRequest,
@@ -30,19 +31,23 @@ function filled(count: number, valueBytes: number, revisionBytesMax = Infinity) 
 const revisionsOf = ({ messages }: Reader) =>
   messages.flatMap(({ events }) => events.map(({ kv }) => Number(kv!.modRevision)));
 
-test("many watchers of one large revision are served in steps, in order, and the others stay in sync", () => {
-  const { hub, watch, write, deleteAll } = filled(2_000, 1);
-  const readers = Array.from({ length: 150 }, (_, at) => watch("k", { end: `l${at}` }));
-  const other = watch("other", {});
-  write(["k0", "before"]);
-  deleteAll();
-  write(["k0", "after"], ["other", "value"]);
-  hub.flush();
-  expect([hub.stats.catchingUp, revisionsOf(readers[0]!), revisionsOf(other)]).toEqual([150, [3], [5]]);
-  expect(hub.work()).toBe(true);
-  while (hub.work());
-  for (const reader of readers) expect(revisionsOf(reader)).toEqual([3, ...Array<number>(2_000).fill(4), 5]);
-});
+slowTest(
+  "many watchers of one large revision are served in steps, in order, and the others stay in sync",
+  () => {
+    const { hub, watch, write, deleteAll } = filled(2_000, 1);
+    const readers = Array.from({ length: 150 }, (_, at) => watch("k", { end: `l${at}` }));
+    const other = watch("other", {});
+    write(["k0", "before"]);
+    deleteAll();
+    write(["k0", "after"], ["other", "value"]);
+    hub.flush();
+    expect([hub.stats.catchingUp, revisionsOf(readers[0]!), revisionsOf(other)]).toEqual([150, [3], [5]]);
+    expect(hub.work()).toBe(true);
+    while (hub.work());
+    for (const reader of readers)
+      expect(revisionsOf(reader)).toEqual([3, ...Array<number>(2_000).fill(4), 5]);
+  },
+);
 
 test("the previous values of a large delete are read in steps, and sent in one response", () => {
   const { store, hub, watch, deleteAll } = filled(40, mebibyte);

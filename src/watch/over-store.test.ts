@@ -1,6 +1,8 @@
 /** The hub over the real store: SQLite rows, pages, compaction in steps, memory small enough to need history. */
 import { expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
+import { byLevel } from "../../test/tools/level";
+import { slowTest } from "../../test/tools/slow-test";
 import { fromBinaryString } from "../base/bytes";
 import type { Revision } from "../base/ids";
 import { type Command, CommandSchema } from "../proto/gen/keelson/command_pb";
@@ -162,7 +164,7 @@ function live(seed: number, steps: number) {
 }
 
 test("W8 W12 W13 W16 W18 W26 random runs over the real store satisfy P7 to P14", () => {
-  const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? 80);
+  const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? byLevel({ quick: 5, ci: 80 }));
   const sum = { events: 0, compacted: 0, resumed: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     try {
@@ -177,46 +179,49 @@ test("W8 W12 W13 W16 W18 W26 random runs over the real store satisfy P7 to P14",
   expect(sum.resumed).toBeGreaterThan(seeds);
 });
 
-test("a large old revision is read and encoded in steps, and a compaction in between cancels its watcher", () => {
-  const state = StateMachine.open(openStateDatabase(":memory:"));
-  let index = 0;
-  const apply = (operation: MessageInitShape<typeof CommandSchema>["operation"] & {}) => {
-    let applied = state.apply(++index, 1, create(CommandSchema, { version: 1, operation }));
-    while (applied.pending) applied = state.resume();
-  };
-  const put = (key: string) => apply({ case: "put", value: { key: Buffer.from(key) } });
-  const count = 25_000;
-  for (let at = 0; at < count; at++) put(`k${at}`);
-  const start = state.revision;
-  apply({ case: "deleteRange", value: { key: Buffer.from("k"), rangeEnd: Buffer.from("l") } });
-  put("k");
-  const watch = (from: Revision) => {
-    const hub = new WatchHub({ history: state.history, header: testHeader });
-    const reader = new Reader();
-    hub.openStream(reader, 0).create(createRequest("k", { end: "l", start: from }));
-    reader.take();
-    return { hub, reader };
-  };
+slowTest(
+  "a large old revision is read and encoded in steps, and a compaction in between cancels its watcher",
+  () => {
+    const state = StateMachine.open(openStateDatabase(":memory:"));
+    let index = 0;
+    const apply = (operation: MessageInitShape<typeof CommandSchema>["operation"] & {}) => {
+      let applied = state.apply(++index, 1, create(CommandSchema, { version: 1, operation }));
+      while (applied.pending) applied = state.resume();
+    };
+    const put = (key: string) => apply({ case: "put", value: { key: Buffer.from(key) } });
+    const count = 25_000;
+    for (let at = 0; at < count; at++) put(`k${at}`);
+    const start = state.revision;
+    apply({ case: "deleteRange", value: { key: Buffer.from("k"), rangeEnd: Buffer.from("l") } });
+    put("k");
+    const watch = (from: Revision) => {
+      const hub = new WatchHub({ history: state.history, header: testHeader });
+      const reader = new Reader();
+      hub.openStream(reader, 0).create(createRequest("k", { end: "l", start: from }));
+      reader.take();
+      return { hub, reader };
+    };
 
-  const { hub, reader } = watch(start);
-  using pages = spyOn(state.store.rows, "page");
-  using encoded = spyOn(RevisionEvents.prototype, "event");
-  for (let more = true; more;) {
-    more = hub.work();
-    expect(pages.mock.calls.length).toBeLessThan(20);
-    expect(encoded.mock.calls.length).toBeLessThan(count / 2);
-    pages.mockClear();
-    encoded.mockClear();
-  }
-  expect(reader.messages.map(({ events }) => events.length)).toEqual([1, count + 1]);
-  expect(new Set(reader.messages[1]!.events.map(({ kv }) => String(kv!.key))).size).toBe(count + 1);
+    const { hub, reader } = watch(start);
+    using pages = spyOn(state.store.rows, "page");
+    using encoded = spyOn(RevisionEvents.prototype, "event");
+    for (let more = true; more;) {
+      more = hub.work();
+      expect(pages.mock.calls.length).toBeLessThan(20);
+      expect(encoded.mock.calls.length).toBeLessThan(count / 2);
+      pages.mockClear();
+      encoded.mockClear();
+    }
+    expect(reader.messages.map(({ events }) => events.length)).toEqual([1, count + 1]);
+    expect(new Set(reader.messages[1]!.events.map(({ kv }) => String(kv!.key))).size).toBe(count + 1);
 
-  const overtaken = watch(start + 1);
-  overtaken.hub.work();
-  apply({ case: "compaction", value: { revision: BigInt(state.revision) } });
-  while (overtaken.hub.work());
-  expect(overtaken.reader.messages).toMatchObject([{ canceled: true, events: [] }]);
-});
+    const overtaken = watch(start + 1);
+    overtaken.hub.work();
+    apply({ case: "compaction", value: { revision: BigInt(state.revision) } });
+    while (overtaken.hub.work());
+    expect(overtaken.reader.messages).toMatchObject([{ canceled: true, events: [] }]);
+  },
+);
 
 test("a damaged row cancels the watchers that need it, and no others", () => {
   const database = openStateDatabase(":memory:");

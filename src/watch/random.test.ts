@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { byLevel } from "../../test/tools/level";
 import { SeededRng } from "../base/rng";
 import { WatchCreateRequest_FilterType as Filter } from "../proto/gen/etcd/rpc_pb";
 import { StreamChecker } from "./test-support/checker";
@@ -147,7 +148,7 @@ function live(seed: number, steps: number) {
 }
 
 test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random runs satisfy P7 to P13", () => {
-  const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? 400);
+  const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? byLevel({ quick: 20, ci: 400 }));
   const sum = { created: 0, canceled: 0, compacted: 0, progresses: 0, events: 0, resets: 0, queuedMax: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     try {

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { byLevel } from "../tools/level";
 import {
   PutRequestSchema,
   PutResponseSchema,
@@ -31,17 +32,19 @@ function withoutSerializable(history: History): History {
 
 test("random histories with a known order pass", () => {
   let unknownThatHappened = 0;
-  for (let seed = 1; seed <= 60; seed++) {
+  const seeds = byLevel({ quick: 6, ci: 60 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const verdict = checkByRevision(randomHistory(new SeededRng(seed), large));
     expect({ seed, problems: verdict.problems }).toEqual({ seed, problems: [] });
     unknownThatHappened += verdict.counts["unknownThatHappened"]!;
   }
-  expect(unknownThatHappened).toBeGreaterThan(60);
+  expect(unknownThatHappened).toBeGreaterThan(seeds);
 });
 
 test("revision order and search agree on small histories, valid and mutated", () => {
   const tally = { agreedGood: 0, agreedBad: 0 };
-  for (let seed = 1; seed <= 1_500; seed++) {
+  const seeds = byLevel({ quick: 150, ci: 1_500 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const rng = new SeededRng(seed);
     let history = withoutSerializable(randomHistory(rng, small));
     if (seed % 3 > 0) history = withOneLie(rng, history);
@@ -56,13 +59,13 @@ test("revision order and search agree on small histories, valid and mutated", ()
     if (problems.length === 0) tally.agreedGood++;
     else tally.agreedBad++;
   }
-  expect(tally.agreedGood).toBeGreaterThan(300);
-  expect(tally.agreedBad).toBeGreaterThan(300);
+  expect(tally.agreedGood).toBeGreaterThan(seeds / 5);
+  expect(tally.agreedBad).toBeGreaterThan(seeds / 5);
 });
 
 test("a wrong result in a large history is detected unless it is unobservable", () => {
   let found = 0;
-  const runs = 100;
+  const runs = byLevel({ quick: 10, ci: 100 });
   for (let seed = 1; seed <= runs; seed++) {
     const rng = new SeededRng(seed);
     if (checkByRevision(withOneLie(rng, randomHistory(rng, large))).problems.length > 0) found++;

@@ -29,7 +29,7 @@ test("the list is for the pinned version of Bun", () => {
 });
 
 test("every listed test also runs on the newest Bun", () => {
-  const run = new Set([...testFiles("quick"), ...testFiles("full", runtimePaths)]);
+  const run = new Set(testFiles("full", ["unit", ...runtimePaths]));
   expect(entries.filter(({ file }) => !run.has(file))).toEqual([]);
 });
 

@@ -1,5 +1,5 @@
 /**
- * `npm run test:newest-bun`: runs `npm test` and the protocol and limit tests on the newest published Bun. It is
+ * `npm run test:newest-bun`: runs the unit tests and the protocol and limit tests on the newest published Bun. It is
  * installed into a temporary folder, so the pinned version stays as it is. Arguments select other files instead.
  */
 import { writeFileSync } from "node:fs";
@@ -19,7 +19,7 @@ console.log(`Testing on Bun ${version}; ${Bun.version} is pinned.`);
 const executable = join(folder, "keelson");
 console.log(runToEnd([bun, "src/build.ts", "--outfile", executable]));
 
-const filters = process.argv.length > 2 ? process.argv.slice(2) : ["quick", ...runtimePaths];
+const filters = process.argv.length > 2 ? process.argv.slice(2) : ["unit", ...runtimePaths];
 const { success: hasPassed } = Bun.spawnSync([bun, "test/run.ts", "--full", ...filters], {
   cwd: repositoryDir,
   env: { ...process.env, KEELSON_BINARY: executable },

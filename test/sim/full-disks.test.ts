@@ -3,6 +3,7 @@
  * other is full, then a majority.
  */
 import { expect, test } from "bun:test";
+import { byLevel } from "../tools/level";
 import { ownCall } from "../../src/api/plain-call";
 import { create } from "@bufbuild/protobuf";
 import { refuse } from "../../src/base/errors";
@@ -59,36 +60,39 @@ function writeFor(simulation: Simulation, hosts: readonly SimulatedHost[], durat
   return worstMs;
 }
 
-test.each([1, 2, 3, 4])("seed %d: each member's disk fills up in turn, then those of a majority", (seed) => {
-  const options = drawOptions(seed, 60, { only: [] });
-  const link = { ...options.link, lossPermille: 0, repeatPermille: 0, overtakePermille: 0, delayMeanMs: 1 };
-  const settings = { voters: 3, heartbeatIntervalMs: 100, electionTimeoutMs: 1_000, syncMeanMs: 1 };
-  const simulation = new Simulation({ ...options, ...settings, link, clockRateSpreadPercent: 0 });
-  simulation.play(() => {
-    const { hosts } = simulation;
-    writeFor(simulation, hosts, 1_000);
-    for (const host of hosts) {
-      fill(host);
-      // In this time the log's disk becomes full too. The member's clients are still served.
-      expect(writeFor(simulation, hosts, 8_000)).toBeLessThan(longestMs);
-      expect(host.state).toBe("up");
-      free(host);
-      simulation.pass(3_000);
-    }
-    const [one, other, sound] = hosts;
-    fill(one!);
-    fill(other!);
-    simulation.pass(4_000);
-    for (const host of hosts) {
-      expect(() => simulation.settle(host, put("refused"))).toThrow(refuse("noSpace").message);
-    }
-    expect(sound!.member!.alarms()).toHaveLength(2);
-    // One of the two members crashes and the other gets space, so there is a majority again.
-    simulation.crash(one!, true);
-    free(other!);
-    simulation.pass(5_000);
-    expect(writeFor(simulation, [other!, sound!], 2_000)).toBeLessThan(longestMs);
-    free(one!);
-    simulation.startHost(one!);
-  });
-});
+test.each(byLevel({ quick: [1], ci: [1, 2, 3, 4] }))(
+  "seed %d: each member's disk fills up in turn, then those of a majority",
+  (seed) => {
+    const options = drawOptions(seed, 60, { only: [] });
+    const link = { ...options.link, lossPermille: 0, repeatPermille: 0, overtakePermille: 0, delayMeanMs: 1 };
+    const settings = { voters: 3, heartbeatIntervalMs: 100, electionTimeoutMs: 1_000, syncMeanMs: 1 };
+    const simulation = new Simulation({ ...options, ...settings, link, clockRateSpreadPercent: 0 });
+    simulation.play(() => {
+      const { hosts } = simulation;
+      writeFor(simulation, hosts, 1_000);
+      for (const host of hosts) {
+        fill(host);
+        // In this time the log's disk becomes full too. The member's clients are still served.
+        expect(writeFor(simulation, hosts, 8_000)).toBeLessThan(longestMs);
+        expect(host.state).toBe("up");
+        free(host);
+        simulation.pass(3_000);
+      }
+      const [one, other, sound] = hosts;
+      fill(one!);
+      fill(other!);
+      simulation.pass(4_000);
+      for (const host of hosts) {
+        expect(() => simulation.settle(host, put("refused"))).toThrow(refuse("noSpace").message);
+      }
+      expect(sound!.member!.alarms()).toHaveLength(2);
+      // One of the two members crashes and the other gets space, so there is a majority again.
+      simulation.crash(one!, true);
+      free(other!);
+      simulation.pass(5_000);
+      expect(writeFor(simulation, [other!, sound!], 2_000)).toBeLessThan(longestMs);
+      free(one!);
+      simulation.startHost(one!);
+    });
+  },
+);

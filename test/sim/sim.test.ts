@@ -1,9 +1,10 @@
 /** Tests the simulator: a repeated run is identical, and a few seeds pass. `bun run sim` runs many. */
 import { expect, test } from "bun:test";
+import { byLevel } from "../tools/level";
 import { runSeed } from "./simulation";
 
 test("the same seed gives the same trace, and a different seed a different one", () => {
-  const seconds = 4;
+  const seconds = byLevel({ quick: 1, ci: 4 });
   const [first, second, other] = [runSeed(7, { seconds }), runSeed(7, { seconds }), runSeed(8, { seconds })];
   expect(first.violation).toBeUndefined();
   expect(second).toEqual(first);
@@ -11,9 +12,9 @@ test("the same seed gives the same trace, and a different seed a different one",
 });
 
 // `batch.system.test.ts` has the seeds up to 100.
-test.each([101, 102, 103, 104, 105])(
-  "seed %d satisfies every invariant for half a virtual minute",
+test.each(byLevel({ quick: [101], ci: [101, 102, 103, 104, 105] }))(
+  "seed %d satisfies every invariant",
   (seed) => {
-    expect(runSeed(seed, { seconds: 30 }).violation).toBeUndefined();
+    expect(runSeed(seed, { seconds: byLevel({ quick: 5, ci: 30 }) }).violation).toBeUndefined();
   },
 );

@@ -2,9 +2,11 @@
 import { chmodSync } from "node:fs";
 import { join } from "node:path";
 import { progress, runToEnd } from "./install";
+import { isQuickLevel } from "./level";
 import { scratchDir } from "./server";
 
 export function buildExecutable(): string {
+  if (isQuickLevel) throw new Error("npm test must not build the executable: declare the test with slowTest");
   const folder = scratchDir("executable");
   // Some tests run it as another user.
   chmodSync(folder, 0o755);

@@ -73,10 +73,10 @@ function exclusively<Result>(install: () => Result): Result {
   }
 }
 
-/** Throws in `npm test`, even if this machine has what the test asks for. */
+/** Throws in a unit test, even if this machine has what the test asks for. */
 function requireSystemSuite(need: string): void {
-  if (process.env["TEST_SUITE"] !== "quick") return;
-  throw new Error(`a test of npm test must not need ${need}: move it to a file named *.system.test.ts`);
+  if (process.env["TEST_SUITE"] !== "unit") return;
+  throw new Error(`a unit test must not need ${need}: move it to a file named *.system.test.ts`);
 }
 
 /** Returns the words to put before a command that needs root. */

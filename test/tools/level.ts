@@ -1,5 +1,27 @@
-/** True in `npm run test:full`. Test files use it to enable cases that are too slow for CI. */
-export const isFullLevel = process.env["TEST_LEVEL"] === "full";
+/** The level says how much a test file does. `test/README.md` says which command runs which level. */
+
+const levels = ["quick", "ci", "full"] as const;
+export type Level = (typeof levels)[number];
+
+function levelOf(name: string): Level {
+  const found = levels.find((one) => one === name);
+  if (found === undefined) throw new Error(`invalid TEST_LEVEL "${name}": use one of ${levels.join(", ")}`);
+  return found;
+}
+
+/** The default lets plain `bun test FILE` repeat a failure of CI. */
+const level = levelOf(process.env["TEST_LEVEL"] || "ci");
+
+/** True in `npm test`. */
+export const isQuickLevel = level === "quick";
+
+/** True in `npm run test:full`. Test files use it to enable long searches and further versions of other programs. */
+export const isFullLevel = level === "full";
+
+/** Chooses a value, such as a number of seeds, for the current level. The full level defaults to the value for CI. */
+export function byLevel<Value>(values: { quick: Value; ci: Value; full?: Value }): Value {
+  return values[level] ?? values.ci;
+}
 
 /** The timeout only detects hangs, so it is generous and the same for all tests. */
 export function testTimeoutMs(isFull: boolean): number {

@@ -63,3 +63,6 @@ export const anchorsOf = (text: string): string[] =>
   Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
     slugOf(heading!),
   );
+
+/** Matches the comment that follows a promise. Its groups are the file and the title of the promise's test. */
+export const promiseComment = /<!-- promise: (\S+) "(.*?)" -->/g;

@@ -16,11 +16,11 @@ import { minioTool } from "./s3";
 import { scratchDir } from "./server";
 import { tokenClientTool } from "./token-client";
 
-/** The shell, and the programs of coreutils that the quick tests may run. */
+/** The shell, and the programs of coreutils that the unit tests may run. */
 const basicPrograms = "sh cat env mkdir mkfifo rmdir sleep stty true".split(" ");
 
-/** Makes the PATH of the quick tests. With it, a test that needs any other program fails on every machine. */
-export function quickPath(): string {
+/** Makes the PATH of the unit tests. With it, a test that needs any other program fails on every machine. */
+export function unitTestPath(): string {
   const folder = scratchDir("path");
   const { npm_execpath: npm = "", npm_node_execpath: node } = process.env;
   // The PATH may only have the shims of a version manager, which need further programs. npm knows the real files.

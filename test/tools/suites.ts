@@ -2,15 +2,29 @@
 import { Glob } from "bun";
 import { fullOnlyPaths } from "./full-only";
 import { repositoryDir } from "./install";
+import type { Level } from "./level";
+import { slowUnitPaths } from "./slow-files";
+import { isOfSubject } from "./subjects";
 
-/** CI runs "quick" and "system". "full" has those, and all other tests, including "conformance". */
-export type Suite = "quick" | "system" | "full" | "conformance";
+/** A suite is what one command runs. "ci" includes "quick" and "system", and "full" includes every other suite. */
+export type Suite = "quick" | "system" | "ci" | "subject" | "full" | "conformance";
 
 export const suiteCommands: Readonly<Record<Suite, string>> = {
   quick: "npm test",
   system: "npm run test:system",
+  ci: "npm run test:ci",
+  subject: "npm run test:subject",
   full: "npm run test:full",
   conformance: "npm run conformance",
+};
+
+export const suiteLevels: Readonly<Record<Suite, Level>> = {
+  quick: "quick",
+  system: "ci",
+  ci: "ci",
+  subject: "full",
+  full: "full",
+  conformance: "full",
 };
 
 const systemFolders = [
@@ -30,17 +44,32 @@ export function startsWithAny(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file.startsWith(path));
 }
 
-/** Returns the CI suite that runs the file, or "full" if CI does not run it. */
+/** A system test may need root and tools, and has its own process. All other files are unit tests. */
+export function isSystemFile(file: string): boolean {
+  return (
+    /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`))
+  );
+}
+
+/** Returns the smallest suite that runs the file. */
 export function suiteOf(file: string): Suite {
-  const isSystem =
-    /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`));
-  if (!isSystem) return "quick";
-  return startsWithAny(file, fullOnlyPaths) ? "full" : "system";
+  if (isSystemFile(file)) return startsWithAny(file, fullOnlyPaths) ? "full" : "system";
+  return startsWithAny(file, slowUnitPaths) ? "ci" : "quick";
 }
 
 function isInSuite(file: string, suite: Suite): boolean {
-  if (suite === "conformance") return file.startsWith("test/conformance/");
-  return suite === "full" || suiteOf(file) === suite;
+  switch (suite) {
+    case "quick":
+    case "system":
+      return suiteOf(file) === suite;
+    case "ci":
+      return suiteOf(file) !== "full";
+    case "conformance":
+      return file.startsWith("test/conformance/");
+    case "subject":
+    case "full":
+      return true;
+  }
 }
 
 /** The system tests of each part. A part takes less than 30 minutes on two cores. */
@@ -67,10 +96,10 @@ export const partPaths: Readonly<Record<string, readonly string[]>> = {
   integration: ["test/conformance/integration/"],
 };
 
-export const partNames: readonly string[] = ["quick", ...Object.keys(partPaths)];
+export const partNames: readonly string[] = ["unit", ...Object.keys(partPaths)];
 
 function partOf(file: string): string | undefined {
-  if (suiteOf(file) === "quick") return "quick";
+  if (!isSystemFile(file)) return "unit";
   return Object.keys(partPaths).find((part) => startsWithAny(file, partPaths[part]!));
 }
 
@@ -83,15 +112,16 @@ export function isTestFile(path: string): boolean {
   return /^test\/|\.test\.|(?:^|\/)(?:test-support|testdata)\b/.test(path);
 }
 
-/** Returns the test files of a suite. If there are `filters`, one must name the file's part or occur in its path. */
+function isSelected(file: string, suite: Suite, filter: string): boolean {
+  if (suite === "subject") return isOfSubject(file, filter);
+  return isPart(suite, filter) ? partOf(file) === filter : file.includes(filter);
+}
+
+/** Returns the test files of a suite. If there are `filters`, one must name the file's part or subject, or occur in its path. */
 export function testFiles(suite: Suite, filters: readonly string[] = []): string[] {
   return [...new Glob("{src,test}/**/*.test.{ts,tsx}").scanSync(repositoryDir)]
     .filter((file) => isInSuite(file, suite))
-    .filter(
-      (file) =>
-        filters.length === 0 ||
-        filters.some((filter) => (isPart(suite, filter) ? partOf(file) === filter : file.includes(filter))),
-    )
+    .filter((file) => filters.length === 0 || filters.some((filter) => isSelected(file, suite, filter)))
     .sort();
 }
 
@@ -111,7 +141,7 @@ export const exclusiveFiles: readonly string[] = [
   "test/sim/batch.system.test.ts",
 ];
 
-/** The system tests of protocols and limits, which `npm run test:newest-bun` runs after the quick tests. */
+/** The system tests of protocols and limits, which `npm run test:newest-bun` runs after the unit tests. */
 export const runtimePaths: readonly string[] = [
   "test/compat/certificates/matrix",
   "test/compat/etcd3-client",

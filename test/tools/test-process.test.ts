@@ -20,7 +20,7 @@ function run(body: string, { plain = false } = {}) {
   );
   const runner = `
     import { runTestProcess } from ${tool("test-process")};
-    const tally = await runTestProcess(${JSON.stringify({ name: "one", files: [file], flags: [], env: { TEST_SUITE: "quick" } })});
+    const tally = await runTestProcess(${JSON.stringify({ name: "one", files: [file], flags: [], env: { TEST_SUITE: "unit" } })});
     console.log("passed:", tally.passed, "failed:", tally.failed);`;
   const command = [process.execPath, ...(plain ? ["test", file] : ["-e", runner])];
   const env = { TMPDIR: temporary, KEELSON_BINARY: process.env["KEELSON_BINARY"] };

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import fc from "fast-check";
+import { slowTest } from "../../../test/tools/slow-test";
 import { byteField } from "../../api/http/byte-fields";
 import { formatChoices, type ReadOptions, supportedFormats } from "./formats";
 import type { ImportedKey } from "./found-keys";
@@ -221,7 +222,7 @@ describe("every format", () => {
     expect(await texts(text, { format })).toEqual(expected);
   });
 
-  test("accepts or rejects corrupt input without crashing", async () => {
+  slowTest("accepts or rejects corrupt input without crashing", async () => {
     const damage = fc.tuple(
       fc.constantFrom(...files),
       fc.nat(),
@@ -312,7 +313,7 @@ const aliasLevels = Array.from(
   (_, at) => `l${at + 1}: &l${at + 1}\n  <<: [*l${at}, *l${at}]\n`,
 );
 
-test.each([
+slowTest.each([
   [" \n", "The file is empty"],
   ["key,value\na,1\n", "cannot detect the file format"],
   ["[server]\nport=80\n", "INI and TOML"],
@@ -375,7 +376,7 @@ test("a YAML value that was read as a comment gets a warning", async () => {
   expect(await doubt('a: # none\nb: "" #none\nc: "#00ff00"\nd:\n#e: 1\n')).toBeUndefined();
 });
 
-test("an entry that would need much memory to parse is rejected", async () => {
+slowTest("an entry that would need much memory to parse is rejected", async () => {
   expect(await problem(`[{"key":"a","value":"","more":[${"{},".repeat(100_000)}{}]}]`)).toContain(
     "too many fields",
   );

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { byLevel } from "../../../test/tools/level";
 import { yamlEnd, yamlStart } from "./formats";
 import { FoundKeys } from "./found-keys";
 import { readImport } from "./import-file";
@@ -43,7 +44,7 @@ test("any key and value round-trip byte for byte", () => {
         expect(found.warnings).toEqual([]);
       },
     ),
-    { seed: 1, numRuns: 500 },
+    { seed: 1, numRuns: byLevel({ quick: 50, ci: 500 }) },
   );
 });
 

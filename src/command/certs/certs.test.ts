@@ -14,6 +14,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { slowTest } from "../../../test/tools/slow-test";
 import { keelsonCommand } from "../../../test/tools/server";
 import { CertificateFolder } from "./folder";
 import { parseHost } from "../../config/certificate-hosts";
@@ -210,7 +211,7 @@ test("the error for an unusable CA names the file and the fix", () => {
   expect(problem()).toStartWith("ca.crt is missing; restore it");
 });
 
-test("the command lists the created files, and reports errors in one line", () => {
+slowTest("the command lists the created files, and reports errors in one line", () => {
   const folder = newFolder();
   const certs = (...argv: string[]) => {
     const { exitCode, stdout, stderr } = Bun.spawnSync([

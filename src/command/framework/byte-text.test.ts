@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { byLevel } from "../../../test/tools/level";
 import { quote, unquote } from "./go-text";
 import { bytesOf, harmless, textOf } from "./byte-text";
 
@@ -20,5 +21,5 @@ test("any bytes round-trip as text and quoted, and control characters are escape
     expect(shown.isWellFormed()).toBe(true);
     expect(shown.replace(/\r?\n|\t/g, "")).not.toMatch(/\p{Cc}/u);
   });
-  fc.assert(holds, { seed: 1, numRuns: 500 });
+  fc.assert(holds, { seed: 1, numRuns: byLevel({ quick: 50, ci: 500 }) });
 });

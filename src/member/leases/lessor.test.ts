@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { slowTest } from "../../../test/tools/slow-test";
 import type { LeaseId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
 import type { LessorOptions, LeaseCheckpoint, LeaseSource, LeaseTiming } from "./lessor";
@@ -149,7 +150,7 @@ describe("expiry", () => {
     expect(asked.slice(16).map(({ id }) => id)).toEqual([17n, 18n]);
   });
 
-  test("L5 revokes are limited to 1,000 per second", () => {
+  slowTest("L5 revokes are limited to 1,000 per second", () => {
     const { clock, lessor, asked } = setUp();
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 5_000n; id++) lessor.granted(id, 5);
@@ -465,7 +466,7 @@ describe("scale", () => {
     clock.pass(1_000);
   });
 
-  test("L12 renewing 100,000 leases adds no entries, and an idle scan visits none", () => {
+  slowTest("L12 renewing 100,000 leases adds no entries, and an idle scan visits none", () => {
     const { clock, lessor, asked } = setUp({ checkpoint: () => {} });
     lessor.promote(1, found([]));
     for (let id = 1n; id <= 100_000n; id++) lessor.granted(id, 60);

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
 import { Cluster } from "../../../test/sim/cluster";
 import { put } from "../../../test/sim/lagging";
 import type { Member } from "../member";
@@ -14,7 +15,7 @@ function dropLargeMessages({ network }: Cluster, { id }: Member): void {
 }
 
 test.each([3, 5])("of %d members, a leader whose entries are dropped is replaced within seconds", (size) => {
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= byLevel({ quick: 1, ci: 4 }); seed++) {
     const cluster = new Cluster(size, seed).start();
     const old = cluster.leader();
     dropLargeMessages(cluster, old);

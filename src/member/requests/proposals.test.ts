@@ -1,5 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { slowTest } from "../../../test/tools/slow-test";
 import type { ProposalResult, Raft } from "../../consensus/raft";
 import { refuse, StoreError } from "../../base/errors";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -343,7 +344,7 @@ describe("unknown outcomes", () => {
     expect(stage.proposals.pending).toBe(1);
   });
 
-  test("a proposal beyond the size or count limit is rejected before it is submitted", () => {
+  slowTest("a proposal beyond the size or count limit is rejected before it is submitted", () => {
     const stage = new Stage();
     expect(() => stage.proposals.submit(command(1, requestBytesMax + 1), 0)).toThrow(text("requestTooLarge"));
     const small = new Proposals(200 * 1024 ** 2);

@@ -4,6 +4,8 @@
  */
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { byLevel } from "../../../test/tools/level";
+import { slowTest } from "../../../test/tools/slow-test";
 import { everything, installed, lagging, lines, outrun, put, sameState } from "../../../test/sim/lagging";
 import { memberDefaults } from "../../../test/sim/world";
 import { RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -57,9 +59,10 @@ function cutAfter(operations: number, seed: number): boolean {
 }
 
 test("[P1] after a power failure at any point of an install, the member has the old or the new state", () => {
-  for (let seed = 1; seed <= 5; seed++) {
+  const stride = byLevel({ quick: 12, ci: 1 });
+  for (let seed = 1; seed <= byLevel({ quick: 1, ci: 5 }); seed++) {
     let operations = 1;
-    while (cutAfter(operations, seed * 1_000 + operations)) operations++;
+    while (cutAfter(operations, seed * 1_000 + operations)) operations += stride;
     // There must be at least this many disk operations: receiving, renaming, writing the
     // record and removing the old state.
     expect(operations).toBeGreaterThan(15);
@@ -89,7 +92,7 @@ test("[P1] a snapshot is neither applied nor acknowledged before its record is d
   sameState(follower, leader);
 });
 
-test("a member stopped during an install restarts with its old state and catches up", () => {
+slowTest("a member stopped during an install restarts with its old state and catches up", () => {
   for (const stage of ["fetching", "verifying", "reading", "committing"] as const) {
     const { cluster, leader, follower, node } = lagging();
     outrun(cluster, leader, "k", 12 * 1_024);

@@ -5,6 +5,7 @@
  */
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { byLevel } from "../../../test/tools/level";
 import { Cluster } from "../../../test/sim/cluster";
 import { fairWeather } from "../../../test/sim/network";
 import { installed, lines, put, sameState, shortLog } from "../../../test/sim/lagging";
@@ -13,7 +14,7 @@ import { SeededRng } from "../../base/rng";
 import { parseRecord } from "../../state/mvcc/record";
 import { createRequest, Reader } from "../../watch/test-support/fakes";
 
-const seeds = Number(process.env["KEELSON_SEEDS"] ?? "6");
+const seeds = Number(process.env["KEELSON_SEEDS"] ?? byLevel({ quick: 1, ci: 6 }));
 const first = Number(process.env["KEELSON_SEED"] ?? "1");
 
 interface Watching {

@@ -7,6 +7,7 @@ import {
   ScalarType,
   toBinary,
 } from "@bufbuild/protobuf";
+import { byLevel } from "../../../test/tools/level";
 import { SeededRng } from "../../base/rng";
 import {
   file_etcd_rpc,
@@ -86,7 +87,8 @@ test("frequent messages are decoded on the fast path, with the library's result"
 
 test("mutated, truncated and concatenated messages decode as with the library, or fall back to it", () => {
   let taken = 0;
-  for (let round = 0; round < 30_000; round++) {
+  const rounds = byLevel({ quick: 2_000, ci: 30_000 });
+  for (let round = 0; round < rounds; round++) {
     const schema = pick(chance(2) ? frequent : schemas);
     const one = () => toBinary(schema, messageOf(schema, 2, true));
     let broken = new Uint8Array([...one(), ...(chance(4) ? one() : bytes(2))]);
@@ -97,7 +99,7 @@ test("mutated, truncated and concatenated messages decode as with the library, o
     taken++;
     expect(read).toEqual(fromBinary(schema, broken));
   }
-  expect(taken).toBeWithin(3_000, 27_000);
+  expect(taken).toBeWithin(rounds * 0.1, rounds * 0.9);
 });
 
 test("an out-of-range number is rejected, and the next message is intact", () => {
@@ -143,7 +145,8 @@ test("a command is encoded around a received request, once", () => {
 test("a received request is never changed, and reused only where it equals the encoding", () => {
   const encoder = new Encoder();
   let reused = 0;
-  for (let round = 0; round < 2_000; round++) {
+  const rounds = byLevel({ quick: 200, ci: 2_000 });
+  for (let round = 0; round < rounds; round++) {
     // An unknown field, a length that is not minimal, and an operation that is set twice.
     const extra = pick([[], [], [0x78, 5], [0x12, 0x80, 0], [0x12, 4, 0x0a, 0, 0x12, 0]]);
     const sent = new Uint8Array(chance(2) ? [...largeTxn(), ...extra] : [...extra, ...largeTxn()]);
@@ -161,5 +164,5 @@ test("a received request is never changed, and reused only where it equals the e
     expect(Buffer.compare(received, sent)).toBe(0);
     if (encoded.buffer === received.buffer) reused++;
   }
-  expect(reused).toBeWithin(200, 1_500);
+  expect(reused).toBeWithin(rounds * 0.1, rounds * 0.75);
 });

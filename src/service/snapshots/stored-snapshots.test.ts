@@ -1,4 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
+import { slowTest } from "../../../test/tools/slow-test";
 import { until } from "../../../test/tools/until";
 import { ownCall } from "../../api/plain-call";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -100,7 +101,7 @@ test.each([
   expect(readdirSync(join(path, ".."))).toEqual([]);
 });
 
-test.each([
+slowTest.each([
   ["this", 0],
   ["another", 1],
 ])(

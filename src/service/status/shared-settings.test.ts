@@ -1,10 +1,11 @@
 import { expect, test } from "bun:test";
 import { generateKeyPairSync } from "node:crypto";
+import { slowTest } from "../../../test/tools/slow-test";
 import { Cluster } from "../../../test/sim/cluster";
 import { tokenKeyOf } from "../auth/jwt";
 import { compareSharedSettings, judgeShared } from "./shared-settings";
 
-test.each([
+slowTest.each([
   ["the same key", "a", "1", { state: "verified" }],
   ["another key", "b", "1", { state: "failed", text: expect.stringContaining("m1, m2 vs. m3") }],
   [

@@ -1,5 +1,6 @@
 import { beforeEach, expect, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
+import { slowTest } from "../../../test/tools/slow-test";
 import { concatBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { WatchCreateRequest } from "../../proto/gen/etcd/rpc_pb";
@@ -199,24 +200,29 @@ test("data buffered for a slow reader is counted until it is read or the reader 
   expect(client.service.queuedBytes).toBe(0);
 });
 
-test("a stream's watcher above the limit is rejected, the others continue, and closing frees them in steps", async () => {
-  const client = open();
-  await turn();
-  const [watching] = client.service.streams.keys();
-  const request = createRequest("unused");
-  for (let count = 1; count < streamWatchersMax; count++) watching!.create(request);
-  client.stream.sent.length = 0;
-  client.create(createRequest("a"));
-  client.create(createRequest("b"));
-  expect(await client.seen()).toEqual([
-    "#99999 rev 1 created",
-    expect.stringMatching(/^#-1 rev 1 created canceled.*ResourceExhausted desc = keelson: too many watchers/),
-  ]);
-  backend.put("a", "1");
-  expect(await client.seen()).toEqual(["#99999 rev 2 a=1@2"]);
-  watching!.close();
-  expect(backend.hub.stats.watchers).toBeGreaterThan(streamWatchersMax / 2);
-  backend.put("a", "2");
-  while (backend.hub.work());
-  expect([backend.hub.stats.watchers, await client.seen()]).toEqual([0, []]);
-});
+slowTest(
+  "a stream's watcher above the limit is rejected, the others continue, and closing frees them in steps",
+  async () => {
+    const client = open();
+    await turn();
+    const [watching] = client.service.streams.keys();
+    const request = createRequest("unused");
+    for (let count = 1; count < streamWatchersMax; count++) watching!.create(request);
+    client.stream.sent.length = 0;
+    client.create(createRequest("a"));
+    client.create(createRequest("b"));
+    expect(await client.seen()).toEqual([
+      "#99999 rev 1 created",
+      expect.stringMatching(
+        /^#-1 rev 1 created canceled.*ResourceExhausted desc = keelson: too many watchers/,
+      ),
+    ]);
+    backend.put("a", "1");
+    expect(await client.seen()).toEqual(["#99999 rev 2 a=1@2"]);
+    watching!.close();
+    expect(backend.hub.stats.watchers).toBeGreaterThan(streamWatchersMax / 2);
+    backend.put("a", "2");
+    while (backend.hub.work());
+    expect([backend.hub.stats.watchers, await client.seen()]).toEqual([0, []]);
+  },
+);

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { slowTest } from "../../../test/tools/slow-test";
 import { refuseCommits } from "../../../test/sim/databases";
 import { marksIn } from "../../../test/tools/marks";
 import { type DataKeys, EncryptionKeyError, noKeys } from "../../base/crypto/data-keys";
@@ -67,16 +68,21 @@ function storedMarks({ database }: StateMachine): string[] {
 const plain = filled(noKeys);
 const expected = visible(plain);
 
-test("encryption is transparent to clients, exports and founding members, and the file has no plaintext", () => {
-  const state = filled(testKeys(1));
-  expect([marksIn(state.database.serialize(), [mark]), storedMarks(plain)]).toEqual([[], [mark]]);
-  expect([visible(state), visible(reopened(state))]).toEqual([expected, expected]);
-  expect(new SnapshotWriter(state.database).facts.bytes).toBe(new SnapshotWriter(plain.database).facts.bytes);
-  expect(unencryptedRowSum(state.store.journal)).toEqual(plain.store.journal.position.rows);
-  expect(putOnce(reopened(state))).toMatchObject({ revision: state.revision });
-});
+slowTest(
+  "encryption is transparent to clients, exports and founding members, and the file has no plaintext",
+  () => {
+    const state = filled(testKeys(1));
+    expect([marksIn(state.database.serialize(), [mark]), storedMarks(plain)]).toEqual([[], [mark]]);
+    expect([visible(state), visible(reopened(state))]).toEqual([expected, expected]);
+    expect(new SnapshotWriter(state.database).facts.bytes).toBe(
+      new SnapshotWriter(plain.database).facts.bytes,
+    );
+    expect(unencryptedRowSum(state.store.journal)).toEqual(plain.store.journal.position.rows);
+    expect(putOnce(reopened(state))).toMatchObject({ revision: state.revision });
+  },
+);
 
-test.each([true, false])(
+slowTest.each([true, false])(
   "a conversion enables, rotates and disables, across restarts (compression %p)",
   (compression) => {
     const keys = testKeys(1);

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
 import { type DataKeys, noKeys } from "../../base/crypto/data-keys";
 import { storedComparisonLevel } from "../../base/feature-level";
 import { SeededRng } from "../../base/rng";
@@ -39,7 +40,7 @@ function randomOperation(rng: SeededRng, revision: number): Operation {
   return operations[rng.below(2 * operations.length)] ?? { case: "put", value: put };
 }
 
-test.each([1, 2, 3])(
+test.each(byLevel({ quick: [1], ci: [1, 2, 3] }))(
   "hashes ignore later writes, physical compaction, compression, encryption and restarts (seed %d)",
   (seed) => {
     const rng = new SeededRng(seed);

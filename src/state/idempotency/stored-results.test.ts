@@ -1,6 +1,7 @@
 import { create } from "@bufbuild/protobuf";
 import { beforeEach, describe, expect, test } from "bun:test";
 import type { Database } from "bun:sqlite";
+import { slowTest } from "../../../test/tools/slow-test";
 import { newestLevel, recordsLevel, userIdempotencyLevel } from "../../base/feature-level";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../../storage/sqlite";
@@ -161,7 +162,7 @@ describe("writes with an idempotency key", () => {
     expect(keyed("k", putOf("a", "1"))).toMatchObject({ revision: 3 });
   });
 
-  test("beyond 100,000 results a new write is rejected, and no result expires early", () => {
+  slowTest("beyond 100,000 results a new write is rejected, and no result expires early", () => {
     for (let at = 0; at < 100_000; at++) keyed(`key-${at}`, putOf("a", ""));
     const { revision } = state;
     expect(keyed("one more", putOf("a", "x"))).toMatchObject({

@@ -1,5 +1,6 @@
 import { heapStats } from "bun:jsc";
 import { expect, test } from "bun:test";
+import { slowTest } from "../../../test/tools/slow-test";
 import { SeededRng } from "../../base/rng";
 import { KeyIndex } from "./key-index";
 
@@ -36,7 +37,7 @@ function removeKey(index: KeyIndex, key: string): void {
   while (index.find(key) !== undefined) index.removeOldest(key);
 }
 
-test.each(["random", "rising", "falling"])(
+slowTest.each(["random", "rising", "falling"])(
   "thousands of keys in %s order stay sorted and counted",
   (order) => {
     const rng = new SeededRng(7);
@@ -149,17 +150,20 @@ test("an entry held by a reader stays valid at its revision after the key is cha
   expect([a.sequenceAt(2), a.sequenceAt(3), b.sequenceAt(3)]).toEqual([2, 3, 0]);
 });
 
-test("the memory of long keys is freed when they are removed, also if short keys remain beside them", () => {
-  const usedBytes = (): number => {
-    Bun.gc(true);
-    return heapStats().extraMemorySize;
-  };
-  const before = usedBytes();
-  const index = new KeyIndex();
-  const keysOf = (at: number) => [1, 2].map((last) => `${at}`.padEnd(500_000, "k") + last);
-  for (let at = 100; at < 200; at++)
-    for (const key of [...keysOf(at), `${at}z`]) index.add(key, 1, index.size + 1, 1, 1, undefined, 1);
-  for (let at = 100; at < 200; at++) for (const key of keysOf(at)) index.removeOldest(key);
-  expect(usedBytes() - before).toBeLessThan(15_000_000);
-  for (let at = 100; at < 200; at++) expect(index.find(`${at}z`)?.live).toBe(true);
-});
+slowTest(
+  "the memory of long keys is freed when they are removed, also if short keys remain beside them",
+  () => {
+    const usedBytes = (): number => {
+      Bun.gc(true);
+      return heapStats().extraMemorySize;
+    };
+    const before = usedBytes();
+    const index = new KeyIndex();
+    const keysOf = (at: number) => [1, 2].map((last) => `${at}`.padEnd(500_000, "k") + last);
+    for (let at = 100; at < 200; at++)
+      for (const key of [...keysOf(at), `${at}z`]) index.add(key, 1, index.size + 1, 1, 1, undefined, 1);
+    for (let at = 100; at < 200; at++) for (const key of keysOf(at)) index.removeOldest(key);
+    expect(usedBytes() - before).toBeLessThan(15_000_000);
+    for (let at = 100; at < 200; at++) expect(index.find(`${at}z`)?.live).toBe(true);
+  },
+);

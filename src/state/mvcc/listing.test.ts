@@ -1,6 +1,7 @@
 /** Compares lists of keys with a simple implementation, over random keys, delimiters, slices and revisions. */
 import { expect, test } from "bun:test";
 import fc from "fast-check";
+import { byLevel } from "../../../test/tools/level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { compact, put, remove } from "../test-support";
@@ -126,7 +127,7 @@ test("paginated lists match a full scan at every revision", () => {
         state.close();
       },
     ),
-    { numRuns: 300 },
+    { numRuns: byLevel({ quick: 30, ci: 300 }) },
   );
 });
 

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
+import { byLevel } from "../../../test/tools/level";
 import { KvModel } from "../../../test/model/kv-model";
 import { QuotasModel, usageLine } from "../../../test/model/quotas-model";
 import { SafeguardsModel } from "../../../test/model/safeguards-model";
@@ -105,7 +106,7 @@ test("random writes and changes of nested quotas agree with a recount, also afte
         state.database.close();
       },
     ),
-    { numRuns: 60 },
+    { numRuns: byLevel({ quick: 6, ci: 60 }) },
   );
   expect(refused).toBeGreaterThan(20);
 });

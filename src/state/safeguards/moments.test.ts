@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { toBinaryString } from "../../base/bytes";
@@ -25,7 +26,7 @@ function name(state: StateMachine, text: string, more: { revision?: bigint; pref
 
 const texts = (records: readonly Uint8Array[]) => records.map((record) => toBinaryString(record));
 
-test.each([1, 2, 3])(
+test.each(byLevel({ quick: [1], ci: [1, 2, 3] }))(
   "moments keep their keys through compactions and restarts, and change no hash (seed %d)",
   (seed) => {
     const rng = new SeededRng(seed);

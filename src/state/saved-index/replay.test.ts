@@ -1,5 +1,6 @@
 import { Database } from "bun:sqlite";
 import { expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
 import { SeededRng } from "../../base/rng";
 import { openStateDatabase } from "../../storage/sqlite";
 import { DamagedStateError } from "../database/damage";
@@ -39,7 +40,8 @@ function change(state: StateMachine, rng: SeededRng): void {
 
 test("at every commit after a copy that was made amid changes, the saved index equals a rebuilt one", () => {
   let compared = 0;
-  for (let seed = 1; seed <= 12; seed++) {
+  const seeds = byLevel({ quick: 3, ci: 12 });
+  for (let seed = 1; seed <= seeds; seed++) {
     const rng = new SeededRng(seed);
     const state = newState();
     for (let i = 0; i < 300; i++) change(state, rng);
@@ -64,7 +66,7 @@ test("at every commit after a copy that was made amid changes, the saved index e
       database.close();
     }
   }
-  expect(compared).toBe(36);
+  expect(compared).toBe(3 * seeds);
 });
 
 /** Row N has revision N + 1 and the key `kN`. Row 1 is removed. */

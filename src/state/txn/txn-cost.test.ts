@@ -1,5 +1,7 @@
 import { describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
+import { slowTest } from "../../../test/tools/slow-test";
+import { byLevel } from "../../../test/tools/level";
 import { responseLimitsLevel } from "../../base/feature-level";
 import { storedResultsBytesMax } from "../../base/limits";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
@@ -57,7 +59,7 @@ function filled(count: number): StateMachine {
   return state;
 }
 
-describe("from the hardening level on", () => {
+describe("from feature level 5 on", () => {
   test("a transaction with a huge response is refused before it writes or reads a value", () => {
     const state = filled(12);
     const reads = spyOn(state.store.rows, "readSome");
@@ -133,18 +135,21 @@ describe("an entry of an older level", () => {
     expect([isMarked(state), state.keys.range(rangeOf("/a/", "/a0")).count]).toEqual([true, 0]);
   });
 
-  test("with an idempotency key is applied once, and fills the stored results as it did originally", () => {
-    let state = filled(3);
-    const operation = txnOf(mark, ...times(127, get()));
-    const dropped = { kind: "oversized", revision: 5, keptBytes: storedResultsBytesMax } as const;
-    expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
-    state = reopened(state);
-    expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
-    expect(apply(state, txnOf(mark), 1, { ...older, ...idempotent("two") }).result).toMatchObject({
-      name: "tooManyIdempotencyKeys",
-    });
-    expect(encodeResult(dropped)!.length).toBeLessThan(20);
-  });
+  slowTest(
+    "with an idempotency key is applied once, and fills the stored results as it did originally",
+    () => {
+      let state = filled(3);
+      const operation = txnOf(mark, ...times(127, get()));
+      const dropped = { kind: "oversized", revision: 5, keptBytes: storedResultsBytesMax } as const;
+      expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
+      state = reopened(state);
+      expect(apply(state, operation, 1, { ...older, ...idempotent("one") }).result).toEqual(dropped);
+      expect(apply(state, txnOf(mark), 1, { ...older, ...idempotent("two") }).result).toMatchObject({
+        name: "tooManyIdempotencyKeys",
+      });
+      expect(encodeResult(dropped)!.length).toBeLessThan(20);
+    },
+  );
 });
 
 test("a compaction does not remove what a read-only transaction reads at an older revision", () => {
@@ -184,7 +189,7 @@ function chargedBytes({ responses }: TxnResponse): number {
 }
 
 test("for random transactions, the measurement covers the response and is the same on all members", () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= byLevel({ quick: 4, ci: 60 }); seed++) {
     /** Members with the same log. They differ in whether they have compacted physically and restarted. */
     const member = (hasSwept: boolean): StateMachine => {
       const state = newState();

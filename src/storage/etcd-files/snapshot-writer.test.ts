@@ -4,6 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
 import fc from "fast-check";
+import { slowTest } from "../../../test/tools/slow-test";
+import { byLevel } from "../../../test/tools/level";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { rebaseState } from "../../state/restore/rebase";
 import { StateMachine } from "../../state/state-machine";
@@ -59,7 +61,7 @@ function walk(file: Buffer, page: number): { keys: string[]; depth: number; page
   };
 }
 
-test.each([900, 3_900, 9_000])(
+slowTest.each([900, 3_900, 9_000])(
   "with keys of %i bytes, no branch page has a single child, and each key is its child's first",
   (keyBytes) => {
     for (let length = 0; length < 60; length++) {
@@ -93,7 +95,7 @@ test("any history round-trips with its hash, at any stage of compaction", () => 
     expect(hashOf(back)).toEqual(hashOf(state));
     back.database.close(true);
   });
-  fc.assert(property, { seed: 14, numRuns: 30 });
+  fc.assert(property, { seed: 14, numRuns: byLevel({ quick: 3, ci: 30 }) });
 });
 
 /** A state with a row in each table that travels. */

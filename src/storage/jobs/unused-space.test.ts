@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { appendFileSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { slowTest } from "../../../test/tools/slow-test";
 import { SeededRng } from "../../base/rng";
 import type { DatabaseJobs } from "../ports";
 import { DamagedStateError } from "../../state/database/damage";
@@ -33,7 +34,7 @@ const sizeOf = (rng: SeededRng) => 1 + rng.below([20, 300, 4_200, 20_000][rng.be
 const hasRemnants = () =>
   ["state.db", "state.db-wal"].some((name) => readFileSync(join(directory, name)).includes("XXXX"));
 
-test("no byte of a removed row is left in the file or the WAL, although writes continue", async () => {
+slowTest("no byte of a removed row is left in the file or the WAL, although writes continue", async () => {
   const rng = new SeededRng(1);
   const write = (letter: string, key = `k${rng.below(1_000)}`) => put(state, key, letter.repeat(sizeOf(rng)));
   for (let at = 0; at < 3_000; at++) write(at % 3 === 0 ? "y" : "X", at % 3 === 0 ? `stays${at}` : undefined);

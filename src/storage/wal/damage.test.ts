@@ -1,5 +1,7 @@
 /** Damaged logs: the damage must be reported with file, offset and advice, or must not matter. */
 import { beforeAll, describe, expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
+import { slowTest } from "../../../test/tools/slow-test";
 import type { Entry, HardState } from "../../consensus/types";
 import { SeededRng } from "../../base/rng";
 import { SimulatedDisk } from "../../../test/sim/disk";
@@ -90,19 +92,20 @@ for (const end of ["closed", "killed"] as const) {
     test("a flipped bit at any position is detected or harmless", async () => {
       const outcomes = { refused: 0, harmless: 0 };
       const rng = new SeededRng(3);
+      const stride = byLevel({ quick: 61, ci: 1 });
       for (const file of image.files) {
-        for (let offset = 0; offset < image.disk.content(file).length; offset++) {
+        for (let offset = 0; offset < image.disk.content(file).length; offset += stride) {
           const outcome = await judge(image, (disk) => disk.flipBit(file, offset, rng.below(8)));
           outcomes[outcome]++;
         }
       }
       const used = image.files.reduce((sum, file) => sum + usedBytes(image.disk, file), 0);
       // Damage is harmless only where there are no data: in slots, the last marker and unused space.
-      expect(outcomes.refused).toBeGreaterThan(used * 0.8);
+      expect(outcomes.refused).toBeGreaterThan((used / stride) * 0.8);
       expect(outcomes.harmless).toBeGreaterThan(0);
     });
 
-    test("a file truncated to any length is rejected, and so is a missing one", async () => {
+    slowTest("a file truncated to any length is rejected, and so is a missing one", async () => {
       for (const file of image.files) {
         const isSpare = usedBytes(image.disk, file) === 0;
         for (let size = 0; size < usedBytes(image.disk, file); size += 7) {
@@ -137,7 +140,7 @@ for (const end of ["closed", "killed"] as const) {
       expect(refused).toBeGreaterThanOrEqual(image.files.length);
     });
 
-    test("a misdirected sector write is detected or harmless", async () => {
+    slowTest("a misdirected sector write is detected or harmless", async () => {
       let refused = 0;
       for (const from of image.files) {
         for (const to of image.files) {

@@ -3,6 +3,7 @@
  * batches, perhaps with the ones right after them, and the log must work from there.
  */
 import { describe, expect, test } from "bun:test";
+import { byLevel } from "../../../test/tools/level";
 import type { Entry, HardState } from "../../consensus/types";
 import type { Disk } from "../../base/ports";
 import { SeededRng } from "../../base/rng";
@@ -18,8 +19,8 @@ const identity = { clusterId: 11n, memberId: 22n };
 /** Small, so that a few dozen batches fill several segments. */
 const segmentBytes = 2048;
 
-const seedsPerCut = Number(process.env["KEELSON_POWER_CUT_SEEDS"] ?? 2);
-const randomRuns = Number(process.env["KEELSON_POWER_CUT_RUNS"] ?? 400);
+const seedsPerCut = Number(process.env["KEELSON_POWER_CUT_SEEDS"] ?? byLevel({ quick: 1, ci: 2 }));
+const randomRuns = Number(process.env["KEELSON_POWER_CUT_RUNS"] ?? byLevel({ quick: 24, ci: 400 }));
 
 /** The content of a log, in a simple form to compare with. */
 interface Content {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
+import { slowTest } from "../../../test/tools/slow-test";
 import { InvariantError } from "../../base/assert";
 import { unreadResponses } from "../../base/byte-budget";
 import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
@@ -567,7 +568,7 @@ describe("streams", () => {
     }
   });
 
-  test("a client far ahead of its handler loses no messages, nor the end of the stream", async () => {
+  slowTest("a client far ahead of its handler loses no messages, nor the end of the stream", async () => {
     const http2 = session(running.url);
     const created = message(Buffer.from([0x0a, 0x03, 0x0a, 0x01, 0x61]));
     const messages = 20_000;

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from "bun:test";
 import { createServer } from "node:net";
+import { slowTest } from "../../../test/tools/slow-test";
 import { pieceQuery, readPieceRequest } from "./files";
 import { pieceBytesMax } from "./limits";
 import { TestMember, type TestMemberOptions } from "./test-support";
@@ -59,7 +60,7 @@ describe("file chunks", () => {
     expect(piece.length).toBe(pieceBytesMax);
   });
 
-  test("of 100 MB are transferred without delaying heartbeats", async () => {
+  slowTest("of 100 MB are transferred without delaying heartbeats", async () => {
     const file = fileOf(100 * 1024 ** 2);
     let pieces = 0;
     const [one, two] = await pair({

@@ -85,7 +85,7 @@ interface Expected {
 }
 
 /** These events start another member, which first listens for an existing cluster. */
-const slowTest = (name: string, body: () => Promise<void>) => isFullLevel && test(name, body);
+const fullLevelTest = (name: string, body: () => Promise<void>) => isFullLevel && test(name, body);
 
 describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (tokens) => {
   let scene: Scene;
@@ -155,12 +155,12 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
     expect(await scene.rest("GET", "/overview")).toContain("lists access that was removed");
   });
 
-  slowTest("the repair of a wiped member revives nothing", async () => {
+  fullLevelTest("the repair of a wiped member revives nothing", async () => {
     await scene.repairWithEdit();
     await expectAccess();
   });
 
-  slowTest("a migration revives only the target's own rules, and says so", async () => {
+  fullLevelTest("a migration revives only the target's own rules, and says so", async () => {
     await using target = await scene.successor();
     const said = await scene.migrateTo(target);
     expect(said).toMatch(/the target's own rules admit[^]*copied the .* "revoked"/);
@@ -168,7 +168,7 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
     await expectAccess({ on: target, mayEnd: logins, revives: byOwnRules });
   });
 
-  slowTest("a migration that cannot copy revocations says so", async () => {
+  fullLevelTest("a migration that cannot copy revocations says so", async () => {
     await using target = await scene.successor();
     await target.succeeds("ctl put own data");
     const said = await scene.migrateTo(target, "--overwrite");
@@ -178,7 +178,7 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
     await expectAccess({ on: target, mayEnd: logins, revives });
   });
 
-  slowTest("a recovery from total loss revives nothing that was backed up", async () => {
+  fullLevelTest("a recovery from total loss revives nothing that was backed up", async () => {
     await scene.backUp("late-backups");
     await using recovered = await scene.successor(async () => [
       `--restore-from=${scene.path("late-backups")}`,
@@ -186,7 +186,7 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
     await expectAccess({ on: recovered, mayEnd: logins });
   });
 
-  slowTest("a recovery to an earlier point warns", async () => {
+  fullLevelTest("a recovery to an earlier point warns", async () => {
     await using recovered = await scene.successor(async () => [
       `--restore-from=${scene.path("early-backups")}`,
     ]);
@@ -194,7 +194,7 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
     await expectAccess({ on: recovered, mayEnd: logins, revives: inSnapshot });
   });
 
-  slowTest("an offline restore warns", async () => {
+  fullLevelTest("an offline restore warns", async () => {
     await using restored = await scene.successor(async ({ dataDir, peerUrl }) => {
       const member = [`--data-dir=${dataDir}`, "--name=m1", `--initial-cluster=m1=${peerUrl}`];
       const said = await run(["snapshot", "restore", scene.path("before.db"), ...member]);

@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { slowTest } from "../../../../test/tools/slow-test";
 import { nobody } from "../../../api/caller";
 import { stagesOf, Trace } from "../../../base/trace";
 import { groupOf, spanOfKeys } from "./key-span";
@@ -78,7 +79,7 @@ test("the first request after a flood is not overcounted", () => {
   ]);
 });
 
-test("each window counts every request once, memory is bounded, and old requests expire", () => {
+slowTest("each window counts every request once, memory is bounded, and old requests expire", () => {
   const { sampler, request, pass, report } = sampling();
   const stepMs = 5_000;
   for (let step = 0; step < (26 * 3_600_000) / stepMs + 131; step++) {

@@ -1,0 +1,93 @@
+/**
+ * Path prefixes of the test files that need neither root nor tools, but are too slow for `npm test`. CI runs them.
+ * If only some tests of a file are slow, use `slowTest` or `byLevel` in the file instead.
+ */
+export const slowUnitPaths: readonly string[] = [
+  // These run the build or the code generators.
+  "src/build.",
+  "test/generated.",
+
+  // These open the data of every release, and of etcd.
+  "test/fixtures/deferred-rows",
+  "test/fixtures/etcd/damage.",
+  "test/fixtures/etcd/import",
+  "test/fixtures/formats",
+  "test/fixtures/released",
+  "test/fixtures/safeguards",
+  "test/fixtures/snapshot-readers",
+
+  // These start whole servers, Workers or processes, each of which loads the sources again.
+  "src/backup/import-backup",
+  "src/bootstrap/member-folder",
+  "src/command/bench/bench",
+  "src/command/inspect/doctor/directory",
+  "src/command/managed/members",
+  "src/command/snapshot/member-data",
+  "src/command/snapshot/restore-size",
+  "src/command/snapshot/snapshot",
+  "src/command/utl/etcdutl",
+  "src/destination/folder-files",
+  "src/member/snapshots/pinned.",
+  "src/server/admission",
+  "src/server/current-state",
+  "src/server/full-collection",
+  "src/server/provider-tokens",
+  "src/server/quota-forecast",
+  "src/server/replaced-secrets",
+  "src/server/restore-from/restorer",
+  "src/server/revocation",
+  "src/server/server",
+  "src/server/start-files/start-files",
+  "src/server/waiting-apis",
+  "src/service/backups/backups",
+  "src/storage/jobs/image.",
+  "src/storage/jobs/jobs",
+  "test/tools/test-process",
+
+  // These run long scenarios on simulated clusters.
+  "src/backup/checker",
+  "src/backup/encryption",
+  "src/backup/recovery.",
+  "src/member/agreement/history",
+  "src/member/agreement/stored-comparison",
+  "src/member/clock-sync",
+  "src/member/consistency",
+  "src/member/encryption/encryption",
+  "src/member/force-new-cluster",
+  "src/member/housekeeping/conversion",
+  "src/member/housekeeping/housekeeping",
+  "src/member/housekeeping/inherited-allowance",
+  "src/member/leases/lease-renewals",
+  "src/member/membership/leader-priority",
+  "src/member/scheduling/members",
+  "src/member/scheduling/scheduler",
+  "src/member/snapshots/download",
+  "src/member/snapshots/transfers",
+  "src/member/space/quota-healer",
+  "src/member/space/shortage",
+  "src/service/auth/stored-tokens",
+  "src/service/backups/wrong-clock",
+  "src/service/browse/history-point",
+  "src/service/setup/file-versions",
+  "src/service/setup/setup-service",
+  "src/service/status/in-sync",
+  "test/sim/known-bugs",
+  "test/sim/managed/",
+  "test/sim/rolled-back-volumes",
+
+  // These process large amounts of data.
+  "src/service/kv/large-responses",
+  "src/service/kv/range-stream",
+  "src/state/idempotency/idempotency-limit",
+  "src/state/mvcc/conversion",
+  "src/state/mvcc/large-rows",
+
+  // These wait for real timeouts, or flood real connections.
+  "src/destination/bucket-store.test",
+  "src/transport/grpc/hostile",
+  "src/transport/http1/key-lane",
+  "src/transport/peer/cluster-secret",
+  "src/transport/peer/hostile",
+  "src/transport/peer/peers",
+  "src/transport/tls/tls-port",
+];
