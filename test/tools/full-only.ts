@@ -1,6 +1,7 @@
 /**
- * Path prefixes of the system tests that run only in `npm run test:full`. Choose them by the CPU time that the
- * runner prints. `test/suites.test.ts` checks that every subject keeps a system test in CI.
+ * Path prefixes of the system tests that run only in `npm run test:full`. Add only long searches, outside suites and
+ * tests that need kubeadm. Every subject and every promise of the manual must keep a test in CI, which
+ * `test/suites.test.ts` and `test/manual-promises.system.test.ts` check.
  */
 export const fullOnlyPaths: readonly string[] = [
   // Searches and matrices
@@ -13,7 +14,6 @@ export const fullOnlyPaths: readonly string[] = [
   "test/sim/batch",
 
   // Upgrades from older releases
-  "test/compat/file-recipients",
   "test/compat/managed-upgrade",
   "test/compat/migration/weak-freeze",
   "test/compat/mixed-guard",
@@ -30,8 +30,11 @@ export const fullOnlyPaths: readonly string[] = [
   "test/deploy/clients",
   "test/deploy/journey/",
   "test/deploy/kubernetes/secret-rotation",
-  "test/deploy/machines/",
-  "test/deploy/systemd/install",
+  "test/deploy/machines/machines",
+  "test/deploy/machines/replace-all",
+  "test/deploy/machines/stale-flags",
+  "test/deploy/systemd/install-seeds",
+  "test/deploy/systemd/install.",
   "test/kubeadm/",
 
   // axe, and long sessions in a browser
@@ -47,7 +50,6 @@ export const fullOnlyPaths: readonly string[] = [
   "test/console/membership",
   "test/console/partial-updates",
   "test/console/quotas",
-  "test/console/roles",
   "test/console/snapshot-browser",
   "test/console/space",
   "test/console/users",
@@ -55,27 +57,19 @@ export const fullOnlyPaths: readonly string[] = [
 
   // Longer tests of features that also have shorter ones
   "test/bench/profiles",
-  "test/compat/ended-access/",
   "test/compat/join",
   "test/compat/migration/overlapping",
   "test/compat/migration/preparation",
-  "test/compat/migration/repetition",
   "test/compat/migration/runbooks",
   "test/compat/secure-clocks",
-  "test/compat/secure-tokens",
   "test/compat/three",
   "test/console/member-choice",
-  "test/console/restore.",
   "test/faults/bad-link-minio",
   "test/faults/everything/migration",
-  "test/faults/managed-restores",
   "test/faults/overload",
-  "test/faults/restore.",
   "test/faults/slow-archive",
-  "test/faults/slow-readers",
   "test/faults/status-evidence",
   "test/faults/trial-restore",
-  "test/rest/backup-commands",
   "test/terminal/demo",
   "test/terminal/etcdctl",
   "test/terminal/variables",

@@ -53,3 +53,17 @@ export function tallyOf(report: string): Tally {
   }
   return tally;
 }
+
+export interface TestName {
+  readonly file: string;
+  /** The title of the test itself, without those of the enclosing `describe` blocks. */
+  readonly title: string;
+}
+
+/** Lists the tests in a JUnit report of `bun test`, including the skipped ones. */
+export function testNamesOf(report: string): TestName[] {
+  return Array.from(report.matchAll(/<testcase\b[^>]*>/g), ([testcase]) => ({
+    file: attribute(testcase, "file"),
+    title: attribute(testcase, "name"),
+  }));
+}

@@ -69,7 +69,6 @@ describe.each(etcdReleases)("to etcd %s", (_release, startEtcd) => {
       expect(await valuesOf(target)).toEqual({ a: "v", b: "v" });
     },
   );
-  if (!isFullLevel) return;
 
   test("writes to the source and expired leases need no confirmation, but a repetition does", async () => {
     await using stage = new Stage();

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
 import { which } from "../../tools/install";
+import { isFullLevel } from "../../tools/level";
 import { isolatedTest } from "../containers/isolation";
 import type { Machine } from "./machine";
 import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand } from "./readme-cluster";
@@ -9,6 +10,9 @@ import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand } from "
 function machineTest(name: string, count: number, scenario: (cluster: ReadmeCluster) => Promise<void>): void {
   isolatedTest(import.meta.path, name, () => ReadmeCluster.run(count, scenario), ensureCurl);
 }
+
+/** CI runs only the scenarios that the manual's promises name. */
+const fullLevelTest: typeof machineTest = isFullLevel ? machineTest : () => {};
 
 const withPeers = (...peers: string[]): string => readmeCommand.replace(founders.join(), peers.join());
 
@@ -52,7 +56,7 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
 
 machineTest("a copy that starts first waits until --peers lists a current member", 5, startCopyFirst);
 
-machineTest("a copy waits although --name is the same", 5, (cluster) =>
+fullLevelTest("a copy waits although --name is the same", 5, (cluster) =>
   startCopyFirst(cluster, " --name db-3"),
 );
 
@@ -62,7 +66,7 @@ async function rename(machine: Machine, hostName: string): Promise<void> {
   await machine.run(`printf '127.0.0.1 localhost\\n127.0.1.1 ${hostName}\\n' > /etc/hosts`);
 }
 
-machineTest(
+fullLevelTest(
   "a clone with the original's host name waits, but the original starts with the same flags",
   5,
   async (cluster) => {
@@ -86,7 +90,7 @@ machineTest(
   },
 );
 
-machineTest(
+fullLevelTest(
   "copies of all members wait beside their cluster, and continue it once it is gone",
   6,
   async (cluster) => {
@@ -118,7 +122,7 @@ machineTest(
   },
 );
 
-machineTest(
+fullLevelTest(
   "a reused machine does not take a free place in the cluster that it has left",
   5,
   async (cluster) => {
@@ -174,7 +178,7 @@ machineTest("moved members register addresses at which the others reach them", 3
   moveTwoMembers(cluster, true),
 );
 
-machineTest(
+fullLevelTest(
   "moved members register IP addresses if the others cannot resolve their new names",
   3,
   (cluster) => moveTwoMembers(cluster, false),

@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { manualBlock } from "../../tools/manual";
+import { isFullLevel } from "../../tools/level";
 import { ensureReleased } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
 import {
@@ -24,7 +25,7 @@ const setupWith = (roles: string) =>
   `echo 'users: [{name: web, passwordFile: web.password, roles: [${roles}]}]'`;
 const outdated = "(keelson status || true) | grep 'outdated copy'";
 
-function variation(name: string, body: (machine: SystemdMachine) => Promise<void>): void {
+function variationInCi(name: string, body: (machine: SystemdMachine) => Promise<void>): void {
   const run = async () => {
     await using site = await startSite();
     const machine = await site.add("db-1");
@@ -38,6 +39,9 @@ function variation(name: string, body: (machine: SystemdMachine) => Promise<void
     ensureReleased("0.5.0");
   });
 }
+
+/** CI runs only the variations that the manual's promises name. The others run at the full level. */
+const variation: typeof variationInCi = isFullLevel ? variationInCi : () => {};
 
 async function start(machine: SystemdMachine, command: string): Promise<void> {
   await machine.start(command);
@@ -78,7 +82,7 @@ for (const [folder, kind] of [
     expect(await machine.run("keelson ctl user get web")).not.toContain("root");
   });
 
-variation("an edit of a copied setup file may name new password files", async (machine) => {
+variationInCi("an edit of a copied setup file may name new password files", async (machine) => {
   const edit = (roles: string, name: string) =>
     `mkdir -p $(dirname ${name}); echo new > ${name}; ${setupWith(roles)} | sed s,web.password,${name}, > apply.yaml`;
   const roles = () => machine.run("keelson ctl user get web");
@@ -191,7 +195,7 @@ variation(
   },
 );
 
-variation(
+variationInCi(
   "a master key is rotated to a file of the same name, and neither key is overwritten",
   async (machine) => {
     const installed = "/etc/keelson/secrets/master.key";
