@@ -83,8 +83,8 @@ test("the README's other commands are the build and test scripts", () => {
   const others = lines
     .filter((line) => !run.has(line))
     .map((line) => /npm (?!ci)(?:run )?(\S+)/.exec(line)?.[1]);
-  expect(others).toEqual(["build", "test", "test:system", "test:full", "conformance"]);
-  expect(scripts).toContainKeys(["build", "test", "test:system", "test:full", "conformance"]);
+  expect(others).toEqual(["build", "test", "test:ci", "test:full", "conformance"]);
+  expect(scripts).toContainKeys(["build", "test", "test:ci", "test:full", "conformance"]);
 });
 
 test("the quick start's commands work with the demo", async () => {

@@ -1,4 +1,4 @@
-/** Asserts an upper bound on elapsed time. `test/README.md`, "Time in tests", says when to use it. */
+/** Asserts an upper bound on elapsed time. `test/tools/README.md`, "Time in tests", says when to use it. */
 
 /** A busy machine can pause a process for about a second, so shorter deadlines are flaky. */
 const deadlineMsMin = 2_000;

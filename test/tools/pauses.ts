@@ -1,4 +1,4 @@
-/** For tests of short timeouts within one process. `test/README.md`, "Time in tests", says when to use it. */
+/** For tests of short timeouts within one process. `test/tools/README.md`, "Time in tests", says when to use it. */
 import { afterEach, beforeEach } from "bun:test";
 
 const tickMs = 2;
