@@ -28,7 +28,7 @@ import {
 } from "./tools/suites";
 import { runTestProcess } from "./tools/test-process";
 
-const { values, positionals: filters } = parseArgs({
+const { values, positionals } = parseArgs({
   options: {
     system: { type: "boolean" },
     ci: { type: "boolean" },
@@ -39,9 +39,13 @@ const { values, positionals: filters } = parseArgs({
   },
   allowPositionals: true,
 });
+// Shell completion and `bun test` both use paths that start with "./".
+const filters = positionals.map((filter) => filter.replace(/^\.\//, ""));
 const suite: Suite =
   (["conformance", "full", "subject", "ci", "system"] as const).find((name) => values[name]) ?? "quick";
 const level = suiteLevels[suite];
+// With this variable, a skipped test or a forgotten `only` fails here as it will in CI.
+if (suite === "ci") process.env["CI"] = "true";
 /** A few selected files should not wait for a build, or for tools that they do not need. */
 const selectsPaths = filters.some((filter) => !isPart(suite, filter));
 

@@ -57,6 +57,7 @@ test("every file belongs to a subject of tools/subjects.ts, and every word there
 slowTest("a subject selects files of all levels, and an unknown or missing one runs nothing", () => {
   const plan = runBun(["test/run.ts", "--subject", "--plan", "tools"]).stdout;
   expect(plan.split("\n")).toContainValues(["test/tidy.test.ts", "test/tools/test-process.test.ts"]);
+  expect(testFiles("subject", ["keys"])).toContain("test/console/keys.test.ts");
   expect(testFiles("subject", ["installer"])).toContainValues([
     "src/command/init/service/settings.test.ts",
     "test/deploy/systemd/systemd.system.test.ts",
@@ -174,7 +175,7 @@ slowTest("a unit test fails if it asks for root or a tool, even one that is inst
 });
 
 slowTest("an argument selects files", () => {
-  const { stdout, exitCode } = runBun(["test/run.ts", "tools/junit"]);
+  const { stdout, exitCode } = runBun(["test/run.ts", "./test/tools/junit"]);
   expect(stdout).toMatch(/\n1 files in \d+ s\n[1-9]\d* passed, 0 failed\n$/);
   expect(exitCode).toBe(0);
 });

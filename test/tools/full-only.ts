@@ -1,6 +1,8 @@
 /**
- * Path prefixes of the system tests that run only in `npm run test:full`. Add only long searches, outside suites and
- * tests that need kubeadm. Every subject and every promise of the manual must keep a test in CI, which
+ * Path prefixes of the system tests that run only in `npm run test:full`. A new entry must be a long search, an
+ * outside suite or a test that needs kubeadm.
+ *
+ * Every subject and every promise of the manual must keep a test in CI, which
  * `test/suites.test.ts` and `test/manual-promises.system.test.ts` check.
  */
 export const fullOnlyPaths: readonly string[] = [

@@ -10,17 +10,17 @@ const wordsBySubject = {
   benchmark: "bench",
   bootstrap: `bootstrap managed membership src/server/waiting-apis force-new-cluster compat/addresses compat/join
     compat/moved compat/three split-clusters forked-history quorum-guards recovered-cluster rolled-back-volumes
-    rolling deploy/machines/`,
+    rolling member-changes deploy/machines/`,
   commands: "src/command/ test/terminal/ test/parity/ -commands etcdctl compat/inspect",
   conformance: "test/conformance/ test/applications/",
   console: "console/ test/parity/",
   deployment: "deploy/ src/command/init/ compat/image",
   encryption: "encrypt kms key-ring master-key seal crypto/cipher keygen old-keys status/rotation/",
   installer: "src/command/init/service/ test/deploy/systemd/",
-  keys: `src/state/ /kv browse src/bulk/ src/values/ import-export test/differential/
-    etcd3-client compat/probes`,
+  keys: `src/state/ /kv /browse/ rest/browse. console/key ctl-keys src/bulk/ src/values/
+    import-export test/differential/ etcd3-client compat/probes`,
   kubeadm: "kubeadm",
-  leases: "/lease ttl /locks/ compat/services",
+  leases: "/lease /ttl /locks/ compat/services",
   manual: "manual readme rest/tour reference test/generated",
   migration: "migrat etcd-files test/fixtures/etcd/",
   network: "src/transport/ src/client/ src/proto/ src/api/ test/fuzz/ connections strangers overload",
@@ -39,7 +39,7 @@ const wordsBySubject = {
   storage: "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/kill live-copy",
   tls: "tls cert x509 secure secret-ca",
   tools: "test/tools/ test/suites test/tidy test/rules",
-  upgrades: "upgrade mixed- released feature-level test/fixtures/ peer-methods",
+  upgrades: "upgrade mixed- released secure-move weak-freeze feature-level test/fixtures/ peer-methods",
   watches: "watch",
 };
 
