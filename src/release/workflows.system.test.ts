@@ -26,9 +26,9 @@ test("the workflows call the checks, the test commands and the release scripts",
     "release:files",
     "release:images",
     "test",
+    "test:ci",
     "test:full",
     "test:newest-bun",
-    "test:ci",
   ]);
   expect(Object.keys(scripts)).toEqual(expect.arrayContaining(called));
 });
