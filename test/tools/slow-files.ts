@@ -47,6 +47,8 @@ export const slowUnitPaths: readonly string[] = [
   // These run long scenarios on simulated clusters.
   "src/backup/checker",
   "src/backup/encryption",
+  "src/backup/fallback",
+  "src/backup/ownership",
   "src/backup/recovery.",
   "src/member/agreement/history",
   "src/member/agreement/stored-comparison",
@@ -57,8 +59,10 @@ export const slowUnitPaths: readonly string[] = [
   "src/member/housekeeping/conversion",
   "src/member/housekeeping/housekeeping",
   "src/member/housekeeping/inherited-allowance",
+  "src/member/integrity/scrub",
   "src/member/leases/lease-renewals",
   "src/member/membership/leader-priority",
+  "src/member/membership/membership.",
   "src/member/scheduling/members",
   "src/member/scheduling/scheduler",
   "src/member/snapshots/download",
@@ -84,10 +88,13 @@ export const slowUnitPaths: readonly string[] = [
 
   // These wait for real timeouts, or flood real connections.
   "src/destination/bucket-store.test",
+  "src/transport/gateway/gateway",
   "src/transport/grpc/hostile",
   "src/transport/http1/key-lane",
+  "src/transport/http2/session",
   "src/transport/peer/cluster-secret",
   "src/transport/peer/hostile",
   "src/transport/peer/peers",
+  "src/transport/peer/secure",
   "src/transport/tls/tls-port",
 ];

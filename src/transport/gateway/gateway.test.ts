@@ -1,7 +1,6 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { connect } from "node:net";
 import { create, toBinary } from "@bufbuild/protobuf";
-import { slowTest } from "../../../test/tools/slow-test";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import {
   LeaseKeepAliveResponseSchema,
@@ -282,7 +281,7 @@ describe("unary calls", () => {
     expect(fatal).toHaveLength(1);
   });
 
-  slowTest("a request above the gRPC size limit is rejected, even before it is read", async () => {
+  test("a request above the gRPC size limit is rejected, even before it is read", async () => {
     // This server has the default timeouts, because a busy machine needs seconds for these large bodies.
     const patient = await runHttpServer(services);
     const put = (body: unknown): Promise<Answered> => post("/v3/kv/put", body, {}, patient.url);
@@ -327,34 +326,31 @@ describe("unary calls", () => {
     await watched.close();
   });
 
-  slowTest(
-    "unread large ranges leave memory for other requests, and further ranges are rejected",
-    async () => {
-      const bounded = await runHttpServer(services, {}, { answerBytesMax: 60_000_000 });
-      try {
-        const body = JSON.stringify({ key: Buffer.from("huge").toString("base64") });
-        const ask = (): Promise<Response> => fetch(`${bounded.url}/v3/kv/range`, { method: "POST", body });
-        const idle = await bounded.connect();
-        idle.pause();
-        idle.write(
-          `POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
-        );
-        while (bounded.gateway.counts().answerBytes === 0) await Bun.sleep(5);
-        const refused = await ask();
-        expect(refused.status).toBe(429);
-        expect(await refused.json()).toEqual({ code: 8, message: "etcdserver: too many requests" });
-        const large = JSON.stringify({ key: Buffer.from("large").toString("base64") });
-        expect((await fetch(`${bounded.url}/v3/kv/range`, { method: "POST", body: large })).status).toBe(200);
-        idle.destroy();
-        while (bounded.gateway.counts().answerBytes > 0) await Bun.sleep(5);
-        const answered = await ask();
-        expect(answered.status).toBe(200);
-        expect((await answered.text()).length).toBeGreaterThan(60_000_000);
-      } finally {
-        await bounded.close();
-      }
-    },
-  );
+  test("unread large ranges leave memory for other requests, and further ranges are rejected", async () => {
+    const bounded = await runHttpServer(services, {}, { answerBytesMax: 60_000_000 });
+    try {
+      const body = JSON.stringify({ key: Buffer.from("huge").toString("base64") });
+      const ask = (): Promise<Response> => fetch(`${bounded.url}/v3/kv/range`, { method: "POST", body });
+      const idle = await bounded.connect();
+      idle.pause();
+      idle.write(
+        `POST /v3/kv/range HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+      );
+      while (bounded.gateway.counts().answerBytes === 0) await Bun.sleep(5);
+      const refused = await ask();
+      expect(refused.status).toBe(429);
+      expect(await refused.json()).toEqual({ code: 8, message: "etcdserver: too many requests" });
+      const large = JSON.stringify({ key: Buffer.from("large").toString("base64") });
+      expect((await fetch(`${bounded.url}/v3/kv/range`, { method: "POST", body: large })).status).toBe(200);
+      idle.destroy();
+      while (bounded.gateway.counts().answerBytes > 0) await Bun.sleep(5);
+      const answered = await ask();
+      expect(answered.status).toBe(200);
+      expect((await answered.text()).length).toBeGreaterThan(60_000_000);
+    } finally {
+      await bounded.close();
+    }
+  });
 
   test("large responses arrive intact", async () => {
     const { json, status } = await post("/v3/kv/range", key("large"));
@@ -378,7 +374,7 @@ describe("unary calls", () => {
     });
   });
 
-  slowTest("reading a large response may outlast the call's deadline", async () => {
+  test("reading a large response may outlast the call's deadline", async () => {
     const durations: number[] = [];
     const observer = { handled: (_method: unknown, _code: unknown, ms: number) => void durations.push(ms) };
     const own = await runHttpServer(services, {}, { observer });
@@ -659,7 +655,7 @@ describe("streaming calls", () => {
     while (httpServer.gateway.counts().calls > 0) await steadySleep(10);
   });
 
-  slowTest("large requests are not read while the service is busy", async () => {
+  test("large requests are not read while the service is busy", async () => {
     const { promise, resolve } = Promise.withResolvers<void>();
     const seen = { received: 0, served: 0, text: "" };
     const busy = {

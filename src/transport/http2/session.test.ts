@@ -1,7 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { createServer, type Server, type Socket } from "node:net";
 import fc from "fast-check";
-import { byLevel } from "../../../test/tools/level";
 import { tcp, type WireFrame, wireFrames } from "../grpc/test-support";
 import { integerBytes } from "../../proto/http2/hpack";
 import { OutputBudget } from "../../proto/http2/output";
@@ -762,7 +761,7 @@ test("arbitrary frames in arbitrary chunks neither throw nor leak state", async 
         clients.length = 0;
       },
     ),
-    { numRuns: heavy ? 5_000 : byLevel({ quick: 40, ci: 400 }) },
+    { numRuns: heavy ? 5_000 : 400 },
   );
   await until("every session has gone", () => closedSessions === sessions.length);
   // Such texts come from a bug in our code, not from an invalid frame.
