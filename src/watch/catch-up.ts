@@ -128,7 +128,7 @@ export class CatchUp {
     for (const watcher of fed) {
       if (this.#sentBytes >= untilBytes) break;
       const collected = this.#feed(watcher, window, shared, watcher === lead ? resumed : undefined);
-      if (isOwedProgressDue(watcher.stream)) this.#hub.answerProgress(watcher.stream);
+      this.#answerOwedProgress(watcher.stream);
       if (collected === undefined) continue;
       const exceedsMemory = watcher.group.interest.previous && collected.entry.bytes > this.#revisionBytesMax;
       if (exceedsMemory) this.#cancelTooLarge(watcher);
@@ -200,11 +200,18 @@ export class CatchUp {
   #cancelCompacted(watcher: Watcher): void {
     this.#registry.remove(watcher);
     this.#responder.sendCompacted(watcher.stream, watcher.id);
+    this.#answerOwedProgress(watcher.stream);
   }
 
   #cancelTooLarge(watcher: Watcher): void {
     this.#registry.remove(watcher, revisionTooLarge);
     this.#responder.answer(watcher.stream, watcher.id, { canceled: true, reason: revisionTooLarge });
+    this.#answerOwedProgress(watcher.stream);
+  }
+
+  /** A stream has caught up once its last unsynced watcher is either synced or canceled (W19). */
+  #answerOwedProgress(stream: WatchStream): void {
+    if (isOwedProgressDue(stream)) this.#hub.answerProgress(stream);
   }
 }
 

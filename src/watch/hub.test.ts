@@ -427,6 +427,36 @@ describe("progress and cancellation", () => {
     expect(client.seen()).toEqual(["#-1 rev 2"]);
   });
 
+  /** Recent revisions are served from memory even after a compaction, so this first pushes them out. */
+  function compactBeyondTail(): void {
+    for (let count = 0; count <= tailRevisionsMax; count++) put("other");
+    compact(store.revision);
+  }
+
+  test.each([
+    ["a compaction", 1, compactBeyondTail],
+    ["a revision that is too large", 1024 ** 2, () => {}],
+  ])(
+    "W19 a deferred progress request is answered after %s cancels the watcher",
+    (_, valueBytes, interfere) => {
+      const keys = Array.from({ length: 40 }, (_, at) => `k${at}`);
+      write(...keys.map((key): Write => [key, "x".repeat(valueBytes)]));
+      hub = newHub({ revisionBytesMax: 1024 ** 2, scheduler: { liveResponsesMax: 0, runnable: () => {} } });
+      const client = open();
+      client.create("k", { end: "l", prevKv: true });
+      client.create("idle");
+      put("k");
+      write(...keys.map((key): Write => [key, null]));
+      client.stream.requestProgress();
+      interfere();
+      while (hub.isRunnable(client.stream)) hub.work({}, client.stream);
+      expect(client.reader.take().slice(-2)).toMatchObject([
+        { watchId: 0n, canceled: true },
+        { watchId: -1n, header: { revision: BigInt(store.revision) } },
+      ]);
+    },
+  );
+
   test("W20 a progress notification is queued after the events that it covers (#15220)", () => {
     const client = open(2);
     client.create("a");
