@@ -17,7 +17,7 @@ const sliceNames = 2_000;
 export interface ManifestProblem {
   readonly file: string;
   readonly message: string;
-  /** Set if `message` ends with advice. This is the part that says what is wrong. */
+  /** `message` without the advice at its end. Undefined if it contains no advice. */
   readonly withoutAdvice?: string;
   readonly isNewerFormat?: boolean;
 }

@@ -27,8 +27,8 @@ const unrestorable = (problem: string) => ({
 
 test.each<[string, Partial<Progress>, Partial<DestinationFacts>, Partial<DestinationHealth>]>([
   ["one run may be missed", {}, {}, { newest }],
-  ["two runs may not", {}, { nowMs: 2 * hourMs + 1 }, { overdue: true }],
-  ["maxAge overrides that", {}, { schedule: { ...schedule, maxAge: "90m" } }, { overdue: true }],
+  ["overdue after two missed runs", {}, { nowMs: 2 * hourMs + 1 }, { overdue: true }],
+  ["maxAge overrides the default", {}, { schedule: { ...schedule, maxAge: "90m" } }, { overdue: true }],
   ["the age counts from the backup", { beganAtMs: -hourMs }, {}, {}],
   ["without a backup, it counts from the series", { newest: undefined }, {}, {}],
   ["without a series, it counts from the schedule", {}, { progress: undefined }, { overdue: true }],
@@ -39,7 +39,7 @@ test.each<[string, Partial<Progress>, Partial<DestinationFacts>, Partial<Destina
     {},
     { ...failing("b"), overdue: true },
   ],
-  ["a loss", { lost }, {}, unrestorable("lost")],
+  ["a lost backup", { lost }, {}, unrestorable("lost")],
   ["the loss of an older backup", { lost: { ...lost, name: "a" } }, {}, {}],
   ["a failed check hides a loss", { lost, checkProblem: "c" }, {}, unrestorable("c")],
   ["a failed archive", { archiveProblem: "a" }, {}, failing("a")],
@@ -55,7 +55,7 @@ test.each<[string, Partial<Progress>, Partial<DestinationFacts>, Partial<Destina
     unrestorable(expect.stringMatching(/^c; b; no backup .*; the last verification failed: v$/)),
   ],
   ["old files cannot be removed", { cleanupProblem: "locked" }, {}, { problem: "locked" }],
-  ["a failure hides that", { cleanupProblem: "locked", backupProblem: "b" }, {}, failing("b")],
+  ["a failure hides a cleanup error", { cleanupProblem: "locked", backupProblem: "b" }, {}, failing("b")],
 ])("health: %s", (_, recorded, facts, expected) => {
   const health = judgeDestination({ ...healthy, progress: { ...progress, ...recorded }, ...facts });
   expect(health).toMatchObject({

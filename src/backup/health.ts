@@ -168,7 +168,7 @@ export interface DestinationFacts {
   readonly recipientChanges: number;
   /** What the leaders have recorded. Undefined until one of them has started to use the destination. */
   readonly progress: Progress | undefined;
-  /** The failure of a trial restore or of `keelson backup verify`, unless a later verification has refuted it. */
+  /** The failure of a trial restore or of `keelson backup verify`, unless a later verification has cleared it. */
   readonly failedVerification: Verifications["failure"];
 }
 
@@ -214,7 +214,7 @@ function restoreProblem({ progress }: DestinationFacts): string | undefined {
 
 function writeProblem({ progress, schedule }: DestinationFacts): string | undefined {
   if (progress?.backupProblem !== undefined) return progress.backupProblem;
-  // The last failure of the archive stays in the record when archiving is turned off.
+  // The last archiving error remains recorded after archiving is disabled, so it must be ignored.
   return schedule.logInterval === "off" ? undefined : progress?.archiveProblem;
 }
 

@@ -73,7 +73,7 @@ export class LogReplay {
     this.#requireCertainTime();
   }
 
-  /** After the cut, segments are only searched for clock jumps. Damage there does not prevent this restore. */
+  /** Segments after the target time are only searched for clock jumps, so corruption in them does not prevent the restore. */
   get #isAfterCut(): boolean {
     return this.#cut?.isReached === true;
   }
@@ -108,7 +108,7 @@ export class LogReplay {
     );
     if (verdict === "unconfirmed") return;
     if (verdict === "other-revision") throw this.#mismatch(pathOf(segment));
-    // If a wrongly inferred deletion can explain a difference, this throws, and the replay starts again.
+    // This call throws to restart the replay if a wrongly inferred deletion may have caused a digest mismatch.
     this.#omitted.compared(verdict === "confirmed");
     if (verdict === "other-digest") {
       throw new BackupError(

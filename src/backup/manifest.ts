@@ -112,7 +112,7 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   );
 }
 
-/** A file cannot be decoded. `problem` is the message without the advice, which is of no use if the file is bypassed. */
+/** A file cannot be decoded. `problem` omits the advice, which does not apply when a restore skips the file. */
 export class UnreadableFile extends BackupError {
   constructor(
     readonly problem: string,

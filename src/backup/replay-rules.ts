@@ -55,17 +55,17 @@ export interface StateSummary {
 }
 
 export type SegmentVerdict =
-  /** Nothing contradicts the replay, but no digest confirms it. The replay continues. */
+  /** No mismatch was found, but the digests could not be compared. The replay continues. */
   | "unconfirmed"
   /** The segment does not belong to this backup. The restore fails. */
   | "other-revision"
-  /** The entries had another effect than in the cluster. The replayed state must be discarded. */
+  /** The entries had a different effect than in the cluster. The replayed state must be discarded. */
   | "other-digest"
   | "confirmed";
 
 /** Compares the replayed state with the state that the leader recorded at the end of a segment. */
 export function judgeSegmentEnd(recorded: StateSummary, replayed: StateSummary): SegmentVerdict {
-  // The states are comparable only after the same entry, and a point in time may precede the end of the segment.
+  // The states are comparable only after the same entry, and a point-in-time restore may stop within a segment.
   if (replayed.appliedIndex !== recorded.appliedIndex) return "unconfirmed";
   if (recorded.revision !== 0 && recorded.revision !== replayed.revision) return "other-revision";
   if (recorded.digest === undefined) return "unconfirmed";

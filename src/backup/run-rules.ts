@@ -23,9 +23,10 @@ export function planRemovals(
   const removable = leftovers
     // The newest snapshot can be restored without its manifest, so it stays until it is replaced.
     .filter((file) => newestName === undefined || file !== `${newestName}.db`)
-    // A file that this cluster has not claimed may be a running upload of a copy of the cluster.
+    // If this cluster has no record of uploading a file, a clone of the cluster may still be uploading it.
     .filter((file) => isOwnLeftover(file, claims));
-  // A manifest without its snapshot keeps a recovery from silently using an older backup, so it stays until then too.
+  // A manifest without its snapshot is kept until the new backup is stored, because it prevents a recovery from silently
+  // using an older backup.
   const afterUpload = orphansOf(removable);
   return { beforeUpload: removable.filter((file) => !afterUpload.includes(file)), afterUpload };
 }
@@ -47,9 +48,9 @@ export function backupToAdopt(backups: readonly Backup[], run: RunFacts): Backup
   // A restore starts from the last backup, so only that one counts.
   const [last] = backups;
   if (run.dueMs === undefined || last?.dueAtMs !== run.dueMs) return undefined;
-  // A backup from the future was dated by a wrong clock.
+  // A timestamp in the future means that a leader's clock was wrong.
   if (last.takenAtMs >= run.startedAtMs + clockErrorMs) return undefined;
-  // The check may have found the loss in this very backup.
+  // This backup may be the one that the check found missing or damaged.
   return run.hasLoss ? undefined : last;
 }
 
@@ -61,8 +62,8 @@ export function completedRun(backup: Backup, run: RunFacts, isAdopted: boolean):
     newest: {
       name,
       takenAtMs,
-      // The snapshot is taken after the confirmation, so it has every write that was acknowledged before it. For an
-      // adopted backup, that time is unknown.
+      // The snapshot is taken after leadership is confirmed, so it contains every write acknowledged before `startedAtMs`.
+      // The start time of a previous leader's backup is unknown.
       ...(!isAdopted && { completeUntilMs: Math.min(run.startedAtMs, takenAtMs) }),
       revision,
       bytes,
@@ -77,8 +78,8 @@ export function completedRun(backup: Backup, run: RunFacts, isAdopted: boolean):
 }
 
 /**
- * Counts the backups that are not encrypted like the newest one, which has `recipients` unless it is unencrypted.
- * `inherited` are the backups of earlier series, or undefined if they could not be listed.
+ * Counts the backups that are unencrypted or encrypted to a former recipient. `recipients` are those of the newest backup,
+ * or undefined if it is unencrypted. `inherited` lists the backups of earlier series, or is undefined if listing failed.
  */
 export function countOtherEncryption(
   recipients: readonly string[] | undefined,

@@ -50,7 +50,7 @@ export class Runner {
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
-  /** Set if a check has found copied series that no manifest names yet. */
+  /** Set if a check has found series that were copied from another destination and are not yet listed in a manifest. */
   #hasCopiedSeries = false;
   /** When this leader started, or last finished a check or a backup. */
   #confirmedAtMs: number;
@@ -394,7 +394,7 @@ export class Runner {
     const failures = this.#backoffs.get(work)?.failures ?? 0;
     const retryInMs = retryDelayMs(work, failures);
     this.#backoffs.set(work, { failures: failures + 1, notBeforeMs: leader.monotonicMs() + retryInMs });
-    // What has made this fail may also prevent a restore.
+    // The cause of this failure may also prevent a restore, so a check is due immediately.
     if (failures === 0 || work === "check") this.#checkedAtMs = -Infinity;
     if (work !== "check") leader.count(work, "failure");
     leader.report("warn", failureTexts[work], { error: problem, retryInMs });

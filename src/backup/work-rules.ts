@@ -1,6 +1,6 @@
 /**
  * Decides which work the leader starts for a destination: a backup, an upload of the Raft log to the archive, or a check
- * that the stored files can still be restored. `runner.ts` asks about once a second.
+ * that the stored files can still be restored. `runner.ts` evaluates these rules about once a second.
  */
 import type { Progress } from "../state/backup-records";
 import { checkIntervalMs } from "./checker";
@@ -8,7 +8,7 @@ import { hasOtherRecipients, lossOf } from "./health";
 
 export type Work = "backup" | "archive" | "check";
 
-/** The log is archived up to this much early. Otherwise a tick that comes slightly too soon would delay it by a second. */
+/** How early archiving may start. Without this margin, a slightly early tick would delay archiving by a second. */
 const archiveEarlyMs = 500;
 const retryMsMin = 1_000;
 const retryMsMax: Readonly<Record<Work, number>> = {
@@ -36,7 +36,7 @@ export function needsNewBase(progress: Progress, facts: BaseFacts): boolean {
   if (facts.hasCopiedSeries) return true;
   // The current identities (private keys) must be enough to restore the latest state.
   if (hasOtherRecipients(progress, facts.recipients, facts.recipientChanges)) return true;
-  // Earlier releases do not count changes of recipients, so the log after their backup may need any identity.
+  // Earlier releases do not count recipient changes, so the log after their backups may be encrypted to unknown keys.
   return progress.newest !== undefined && progress.newest.recipientChanges === undefined;
 }
 
@@ -81,11 +81,11 @@ function isCheckDue({ hasBackup, nowMs, checkedAtMs }: WorkFacts): boolean {
 
 /** A backup that is needed takes precedence over a check, with three exceptions. */
 function mustCheckYield(facts: WorkFacts): boolean {
-  // Backups could take so long to fail that the check never gets a turn.
+  // Backups that fail slowly could starve the check.
   if (facts.hasBackupFailed) return false;
-  // Backups that are always due must not keep a check from ending the alarm.
+  // Back-to-back backups must not starve the check that would clear the alarm.
   if (facts.hasCheckFailed) return false;
-  // An upload may take hours, and the check can run beside it.
+  // An upload may take hours, and the check can run concurrently.
   if (facts.isUploading) return false;
   return facts.needsBackup;
 }

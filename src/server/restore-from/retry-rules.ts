@@ -1,4 +1,4 @@
-/** Decides how `--restore-from` continues after a failed attempt. A job whose download fails pauses with its data. */
+/** Decides how `--restore-from` retries. When a download fails, the job pauses and keeps the data downloaded so far. */
 
 const retryMsMin = 5_000;
 const retryMsMax = 5 * 60_000;
@@ -11,9 +11,9 @@ interface FailedAttempt {
   readonly previousDelayMs: number;
 }
 
-/** Downloads cost money, so a failed one is repeated ever less often. */
+/** Failed downloads are retried with exponential backoff, because data transfer may be billed. */
 export function retryDelayMs({ hasDownloaded, isPaused, previousDelayMs }: FailedAttempt): number {
-  // A paused job downloads nothing twice.
+  // A paused job resumes where it stopped, so it needs no backoff.
   if (!hasDownloaded || isPaused) return 0;
   return previousDelayMs === 0 ? retryMsMin : Math.min(retryMsMax, 2 * previousDelayMs);
 }
@@ -27,8 +27,9 @@ interface LastJob {
 }
 
 /**
- * Whether the last job keeps its plan. A source that is still running extends the plan all the time, and starting over
- * for that would never end. But a download that has long been stuck must not restore a state from long ago.
+ * Whether the last job resumes with its original restore plan. A running source cluster keeps extending the archive, so a
+ * restore that restarted for each new plan would never finish. A job that has stalled for `stuckMs` is not resumed,
+ * because it would restore stale data.
  */
 export function mayResume({ isPaused, isSameBackup, idleMs }: LastJob): boolean {
   return isPaused && isSameBackup && idleMs < stuckMs;

@@ -32,7 +32,7 @@ export function judgeRestart(found: Findings, running: RunningFacts): Condition 
   );
 }
 
-/** A start reads all of these files. The old master key has its own rule, because it may be obsolete. */
+/** The member reads all of these files at startup. The old master key is checked separately, because it may be obsolete. */
 function unusableFile({ problems }: Findings): Condition | undefined {
   for (const [kind, problem] of problems)
     if (kind !== "oldMasterKey")
@@ -54,7 +54,7 @@ function missingMasterKey(
   );
 }
 
-/** Members dial each other with their first secret, so each side must accept that of the other. */
+/** Members dial each other with their first secret, so each side must accept the other side's first secret. */
 function incompatibleSecret({ secretIds }: Findings, running: RunningFacts): Condition | undefined {
   if (!running.hasPeers || secretIds === undefined) return undefined;
   // The peers are assumed to have the same secrets as the running member.
@@ -75,12 +75,13 @@ function staleMount({ deleted }: Findings): Condition | undefined {
   return warning(restartFilesName, text, "Mount the parent directory instead, and restart the member.");
 }
 
-/** Open connections outlive a certificate, so its member seems healthy until it restarts. */
+/** Established connections stay open after a certificate becomes invalid, so the member appears healthy until it restarts. */
 function rejectedPeerCertificate(
   { peerCertificate }: Findings,
   running: RunningFacts,
 ): Condition | undefined {
-  // A member without such connections has nothing to lose, and a restart with other flags may be its remedy.
+  // A member without peer TLS connections loses none by restarting, and may need a restart with different flags to
+  // reconnect.
   if (peerCertificate === undefined || !running.usesPeerCertificate) return undefined;
   const text = "The other members would reject the peer certificate after a restart";
   const expired = peerCertificate.expiries.find(({ atMs }) => atMs < running.nowMs);
@@ -90,7 +91,10 @@ function rejectedPeerCertificate(
   return restartFailure(text, "the file of --peer-trusted-ca-file lacks its CA, or is truncated", fix);
 }
 
-/** A rotation ends with removing the flag and the file. A running member can see only the latter, so this is advisory. */
+/**
+ * After a key rotation, the operator removes both --encryption-old-key-file and its file. A running member cannot tell
+ * whether the flag was removed, so this is only a warning.
+ */
 function unusableOldMasterKey({ problems }: Findings): Condition | undefined {
   const problem = problems.get("oldMasterKey");
   if (problem === undefined) return undefined;

@@ -13,7 +13,7 @@ export type Flags = Partial<
   Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
 >;
 
-/** The voters that keep each flag of this member from being stored. */
+/** The voting members that prevent this member's schedule or recipient flags from being stored in the cluster. */
 export type Objectors = Readonly<Record<"schedule" | "recipients", readonly string[]>>;
 
 const name = "backup-flags";
@@ -31,13 +31,13 @@ export function judgeFlags(records: Records, flags: Flags, objectors: Objectors)
   );
 }
 
-/** `off` applies again to copied or restored data, although the operator may only have forgotten to remove it. */
+/** `--backup-schedule off` takes effect again after the data is copied or restored, but may have been left set by mistake. */
 function forgottenOff(): Condition {
   const text = "--backup-schedule off has stopped the backups, because the data was copied or restored.";
   return failed(name, text, "Unless this is a test cluster, remove the flag and set the schedule again.");
 }
 
-/** While there is no schedule, neither a pending `off` nor pending recipients change anything. */
+/** Without a stored schedule, `--backup-schedule off` and recipient changes have no effect, so they are not reported. */
 function pendingFirstSchedule(flags: Flags, objectors: Objectors): Condition | undefined {
   return flags.backupSchedule === "off" ? undefined : pendingChange(flags, { ...objectors, recipients: [] });
 }
@@ -46,7 +46,7 @@ function staleRestoreSource(flags: Flags, schedule: BackupSchedule, records: Rec
   const source = flags.restoreFrom?.destination;
   if (source === undefined || schedule.to.includes(source)) return undefined;
   const flag = flags.restoreFromFile === undefined ? "--restore-from" : "--restore-from-file";
-  // A cluster that has never written there may be seeded from another one on purpose.
+  // If this cluster has never written to the source, it may be intentionally seeded from another cluster's backups.
   const report = storedProgress(records, source) === undefined ? warning : failed;
   return report(
     name,
@@ -59,7 +59,7 @@ function unguardedEmptyStart(
   { restoreFrom, preventEmptyStart: guarded = [] }: Flags,
   schedule: BackupSchedule,
 ): Condition | undefined {
-  // A member that has a source restores from it instead of starting empty.
+  // A member with --restore-from restores a backup instead of starting empty.
   if (restoreFrom !== undefined) return undefined;
   if (guarded.length === 0 || guarded.some((one) => schedule.to.includes(one))) return undefined;
   const text =

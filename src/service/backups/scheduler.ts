@@ -110,7 +110,7 @@ export class Scheduler {
     }
   }
 
-  /** Returns the runner of a destination, which is created if necessary, and follows `schedule` from here on. */
+  /** Returns the runner for a destination, creating it if necessary, and updates its schedule. */
   #runnerFor(destination: string, schedule: BackupSchedule): Runner {
     const runner =
       this.#runners.get(destination) ??

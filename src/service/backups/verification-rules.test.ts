@@ -15,15 +15,15 @@ test.each<[string, Verifications["failure"], Partial<VerificationFacts>, Verific
   ["a failed restore", undefined, { result, isRestore: true }, failed(true)],
   ["a wrong checksum after a failed restore", byRestore, { result }, failed(true)],
   ["a failure replaces a concurrent one", byChecksum, { result, knownFailure: undefined }, failed(false)],
-  ["checksums refute a wrong checksum", byChecksum, {}, { failure: undefined }],
-  ["checksums do not refute a failed restore", byRestore, {}, {}],
+  ["matching checksums clear a checksum failure", byChecksum, {}, { failure: undefined }],
+  ["checksums do not clear a failed restore", byRestore, {}, {}],
   [
-    "a restore refutes it",
+    "a successful restore clears a failed restore",
     byRestore,
     { isRestore: true },
     { passedAtMs: 9, failure: undefined, obstacle: undefined },
   ],
-  ["nothing refutes a concurrent failure", byChecksum, { isRestore: true, knownFailure: undefined }, {}],
+  ["a concurrent failure is not cleared", byChecksum, { isRestore: true, knownFailure: undefined }, {}],
 ])("verification: %s", (_, failure, facts, expected) => {
   const passed = { result: { sound: true }, isRestore: false, atMs: 9, knownFailure: failure };
   expect(afterVerification({ failure }, { ...passed, ...facts })).toStrictEqual(expected);

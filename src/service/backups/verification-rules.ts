@@ -17,7 +17,7 @@ export interface VerificationFacts {
 /** Returns the change to a destination's current record. A field that is set to undefined is cleared. */
 export function afterVerification({ failure }: Verifications, facts: VerificationFacts): Verifications {
   const { result, isRestore, atMs, knownFailure } = facts;
-  // Once a restore has found a problem, matching checksums do not refute it.
+  // Only a successful restore clears the failure of an earlier restore. Matching checksums are not sufficient.
   const needsRestore = isRestore || failure?.needsRestore === true;
   if (!result.sound) {
     const problem = result.problem!.slice(0, problemLengthMax);
@@ -29,19 +29,22 @@ export function afterVerification({ failure }: Verifications, facts: Verificatio
   return needsRestore ? {} : { failure: undefined };
 }
 
-/** Members of different releases recognize this obstacle by its `reason`, so that text must not change. */
+/** Members of different releases compare the text of `reason`, so it must not change. */
 export const noIdentity: Obstacle = {
   reason: "backups are encrypted, and no member has their identity in --restore-identity-file",
   isConfigured: true,
 };
 
-/** Unlike `noIdentity`, this lets the trial become overdue. */
+/** Unlike `noIdentity`, this reason does not prevent the trial restore from being reported as overdue. */
 const unknownIdentity: Obstacle = {
   reason: "backups are encrypted, and a member that may have their identity has not responded",
   isConfigured: false,
 };
 
-/** Chooses the obstacle to record. `answers` has one from each member that has responded. */
+/**
+ * Chooses which reason to record when no member can run a trial restore. `answers` contains the reason given by each
+ * member that responded.
+ */
 export function chooseObstacle(answers: readonly Obstacle[], askedMembers: number): Obstacle {
   const [first] = answers;
   if (first === undefined) return { reason: "no member has responded", isConfigured: false };

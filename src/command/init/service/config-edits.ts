@@ -20,11 +20,11 @@ interface ConfigEdits {
   readonly kept: Variables;
   /** The file's variables that must not apply, because they are the same as when the file was last passed. */
   readonly unedited: readonly string[];
-  /** The variables in which the service then differs from the file. */
+  /** The variables whose resulting values differ from the configuration file. */
   readonly overridden: readonly string[];
 }
 
-/** A deletion never resets the data or log directory, because the service would start without its data. */
+/** Deleting the data or log directory setting from the file has no effect, because the service would start without its data. */
 const isDeletable = (name: string): boolean => /^KEELSON_(?!(?:DATA|WAL)_DIR$)/.test(name);
 
 /** `text` is the installed environment file, and `installed` has its variables. */
@@ -35,7 +35,7 @@ export function configEdits(
   copies: readonly Copy[],
 ): ConfigEdits {
   const record = recordLine.exec(text ?? "")?.[0];
-  // Release 0.5.0 converted configuration files without a record.
+  // Release 0.5.0 converted configuration files without recording their settings.
   const isFirstFile = record === undefined && !copies.some((copy) => copy.isConverted);
   if (file === undefined || isFirstFile) return { kept: installed, unedited: [], overridden: [] };
   // Without a record, any difference may be a later setting.

@@ -1,4 +1,4 @@
-/** The record of the copies in /etc/keelson, which remembers the original of each. */
+/** Records which files were copied to /etc/keelson, and the original path of each. */
 import { hash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import type { Variables } from "./environment-file";

@@ -54,7 +54,7 @@ interface Place {
 
 /**
  * A directory that the service can reach stays where it is, because it may be on a disk that was chosen for it. If such a
- * directory is empty, it gets the data in `movable`. Any other directory moves to `fallback`.
+ * directory is empty, the data in `movable` is moved into it. Any other directory moves to `fallback`.
  */
 function placeDirectory(path: string, fallback: string, movable: string | undefined): Place {
   const real = realPathOf(path);
@@ -64,12 +64,12 @@ function placeDirectory(path: string, fallback: string, movable: string | undefi
   const realTarget = realPathOf(target);
   const candidates = [real, realTarget];
   if (reachable && movable && isEmpty(real)) candidates.push(movable);
-  // A start that failed because the service has the ports leaves a directory without data.
+  // A start that failed because the service was using the ports leaves a directory without data.
   const isLeftover = isEmpty(real) || (existsSync(join(real, lockFileName)) && !isEmpty(target));
   return { present: candidates.find(isUsed) ?? (isLeftover ? realTarget : real), target };
 }
 
-/** A log inside the data directory moves with it. Any other is placed separately. */
+/** A log inside the data directory moves with it. A log directory outside it is placed separately. */
 function placeLog(given: Directories, data: Place, movable: string | undefined): Place | undefined {
   const { dataDirectory, walDirectory } = located(given);
   if (given.walDirectory === undefined || walDirectory === undefined) return undefined;
@@ -114,9 +114,9 @@ export function planMoves({ present, targets, contents }: Layout): Move[] {
   return moves;
 }
 
-/** Throws if a move would take along another program's file, the working directory or a relative link. */
+/** Throws if a directory to be moved contains another program's file, the working directory or a relative symbolic link. */
 function requireMovable({ foreign, link }: Contents, moves: readonly Move[]): void {
-  // A relative link would lead elsewhere afterwards.
+  // A relative link would point to a different path after the move.
   const pinned = [...foreign, process.cwd(), ...(link && !isAbsolute(readlinkSync(link)) ? [link] : [])];
   for (const { from } of moves) {
     const path = pinned.find((file) => isWithin(from, file));

@@ -83,7 +83,7 @@ const retryHint = (): string =>
 /** Starts the member with its previous settings, and describes the result. */
 type Resume = (executable?: string) => Promise<string>;
 
-/** Undoes the steps and starts what ran before. Returns a description of the result, even if that fails too. */
+/** Undoes the steps and restarts the member with its previous settings. Describes the result, even if the rollback fails. */
 async function rollBack(
   undos: readonly (() => unknown)[],
   resume: Resume,
@@ -194,7 +194,7 @@ function awaitMember(options: ServerOptions, wasSafeToStop: boolean, pid?: numbe
 }
 
 function requireServiceAlive(): void {
-  // Without a job, a dependency such as a mount has failed.
+  // If the unit is dead and systemd has no job queued for it, a dependency such as a mount has failed.
   const isAbandoned = /^0?$/.test(unitProperty("Job")) && unitProperty("SubState") === "dead";
   const hasFailed = isAbandoned || /^(?:auto-restart|failed)/.test(unitProperty("SubState"));
   if (!hasFailed) return;

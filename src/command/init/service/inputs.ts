@@ -199,7 +199,7 @@ function placeCopy(input: Input, others: OtherCopies, attempt = 1): Copy {
       );
     return isPathFree(input.variable, occupantOf(file, others));
   };
-  // In a directory of certificates, a remaining file would change the layout or be trusted as a CA.
+  // In a directory of certificates, a leftover file would change the layout or be trusted as a CA.
   const isWhole = treeOf(copy.path).every((path) => copy.files.some((file) => isWithin(path, file.path)));
   if (hasFixedPath(input.variable)) return copy;
   return isWhole && copy.files.every(isFree) ? copy : placeCopy(input, others, attempt + 1);

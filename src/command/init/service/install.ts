@@ -89,7 +89,7 @@ function previewOf(name: string, steps: readonly string[]): string[] {
   return [`Plan for ${name}:`, ...lines];
 }
 
-/** A member that is in sync has shown that its settings work, so the files for a recovery are deleted. */
+/** A member that is in sync has shown that its settings work, so the files saved for a rollback or retry are deleted. */
 async function finishInstallation({ hasData, options }: MachineSurvey, warn: Warn): Promise<void> {
   for (const path of [paths.previousEnvironment, paths.failedEnvironment, paths.unfinished])
     rmSync(path, { force: true });

@@ -30,7 +30,7 @@ import { hasAccess, isWithin, paths, run, unitVariables } from "./system";
 const originalBytesMax = 64 * 1024 ** 2;
 const setupVariable = "KEELSON_APPLY_FILE";
 
-/** Whether only root decides which file the path leads to. */
+/** Whether only root can change which file the path resolves to. */
 function isControlledByRoot(path: string): boolean {
   if (path === "/") return true;
   const { uid, mode } = statSync(dirname(path));
@@ -50,7 +50,7 @@ interface Original {
   readonly isTrusted: boolean;
 }
 
-/** Root reads originals unattended, so it checks the owner of the very file that it has opened. */
+/** Checks the owner on the open file descriptor, because this runs unattended as root and the file could be swapped. */
 function readOriginal({ original, uid }: Pick<CopiedFile, "original" | "uid">): Original {
   const descriptor = openSync(original, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
@@ -74,7 +74,7 @@ function readOriginal({ original, uid }: Pick<CopiedFile, "original" | "uid">): 
 function contentToTake(verdict: CopyVerdict, original: Original | undefined): Buffer | undefined {
   if (verdict.kind === "refuse") throw new Error(verdict.reason);
   if (verdict.kind === "keep") return undefined;
-  assert(original !== undefined, "a missing original cannot be taken");
+  assert(original !== undefined, "cannot update a copy from a missing original");
   return original.content;
 }
 
@@ -92,7 +92,7 @@ function copyFactsOf(file: CopiedFile, copy: Copy, original: Original | undefine
   };
 }
 
-/** Returns undefined if the copy needs no update. Throws if only an operator can decide to take the original. */
+/** Returns undefined if the copy needs no update. Throws if the update requires operator action. */
 function newContentOf(file: CopiedFile, copy: Copy): Buffer | undefined {
   if (copy.variable === tokenVariable) return newTokenOf(file);
   const exists = statSync(file.original, { throwIfNoEntry: false }) !== undefined;
@@ -117,7 +117,7 @@ export function newTokenOf(file: CopiedFile): Buffer | undefined {
 
 /**
  * The password files that a setup file names, but that have no copy yet, with their content. `edited` has the new content
- * of changed files. Throws if only an operator can decide to take one.
+ * of changed files. Throws if copying a password file requires operator action.
  */
 function newPasswordFilesOf(
   copy: Copy,
@@ -127,7 +127,7 @@ function newPasswordFilesOf(
   const added = new Map<CopiedFile, Buffer>();
   const setup = copy.files.find(({ path }) => path === copy.path);
   if (copy.variable !== setupVariable || setup === undefined) return added;
-  // A copy that the operator maintains has nothing to do with the files beside its original.
+  // If the operator has edited only the copy of the setup file, the password files next to the original do not apply.
   const followsOriginal = edited.has(setup) || isUnedited(setup);
   if (!followsOriginal) return added;
   const { passwordFiles } = outlineSetupFile(edited.get(setup) ?? readFileSync(setup.path), setup.original);
@@ -141,7 +141,7 @@ function newPasswordFilesOf(
     if (!isWithin(dirname(setup.path), path) || reserved.some((one) => isWithin(one, path)))
       throw new Error(`${original} cannot be copied to ${path}`);
     const { content, uid, isTrusted } = readOriginal({ original, uid: setup.uid });
-    // The setup file's owner has chosen the name, and must not get at a file of root's that way.
+    // The owner of the setup file controls this path, and must not be able to use it to access a file owned by root.
     if (!isTrusted || uid !== setup.uid)
       throw new Error(`${original} has another owner than the setup file, or is behind another user's link`);
     if (existsSync(path) && !content.equals(readFileSync(path)))
@@ -155,7 +155,7 @@ export interface Update {
   readonly group: readonly Copy[];
   /** The new content of the files whose original has changed, or that have no copy yet. */
   readonly contents: ReadonlyMap<CopiedFile, Buffer>;
-  /** Why the group stays as it is. */
+  /** Why the group cannot be updated. */
   readonly problem?: string;
 }
 
@@ -174,7 +174,7 @@ function requireValid({ group, contents }: Update, variables: Variables): void {
     const options = optionsOf(all);
     const { problem } = startProblemsOf(options, all);
     if (problem !== undefined) return unstaged(problem);
-    // That check ran as root.
+    // `startProblemsOf` ran as root, so the service user's read access must be checked separately.
     const { relativeFiles, absoluteFiles } = setupInputsOf(options, all, undefined);
     const hidden = [...relativeFiles, ...absoluteFiles]
       .map(unstaged)

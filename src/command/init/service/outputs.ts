@@ -160,7 +160,7 @@ export async function checkDependencies(
   const outputs: Output[] = [];
   for (const { location, writes, isRequired } of locationChecksOf(backups, isStrict)) {
     const output = await check(() => checkDestination(location, writes, context), isRequired);
-    // A source is an output too, because the restored schedule will write there.
+    // A restore source must be writable too, because the restored schedule will write backups there.
     if (!isUrl(location)) outputs.push({ ...(output ?? { directory: location }), isBackup: true });
   }
   return outputs;

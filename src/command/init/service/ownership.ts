@@ -24,7 +24,7 @@ export interface Contents {
   readonly link?: string | undefined;
 }
 
-/** Without these limits, the member's user could obtain any directory by linking to it. */
+/** Without these limits, the member's user could gain ownership of any directory by linking to it. */
 function mayFollowLink(path: string, linkUid: number, isBehindLink: boolean): boolean {
   const target = statSync(path, { throwIfNoEntry: false });
   if (!target?.isDirectory() || isBehindLink) return false;

@@ -37,15 +37,15 @@ async function masterKeyOf(
   return (await openMasterKeys({ key: source })).masterKey;
 }
 
-/** What the cluster's state refers to outside the data directory. */
+/** The locations outside the data directory that the replicated state refers to. */
 export interface StoredNeeds {
   readonly destinations: readonly string[];
   readonly issuerFiles: readonly string[];
 }
 
 /**
- * Reads the database, which needs neither a running member nor a login. Undefined if that fails. Throws if the service would
- * not get a master key that opens the data.
+ * Reads the database directly, so neither a running member nor authentication is required. Returns undefined if it cannot
+ * be read. Throws if the service could not obtain a master key that decrypts the data.
  */
 export async function storedNeedsOf(
   { encryption }: ServerOptions,

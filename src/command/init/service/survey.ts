@@ -1,4 +1,4 @@
-/** Gathers the facts about this machine in stages, and applies the rules for the service's settings and data to them. */
+/** Inspects this machine in stages, and applies the rules for the service's settings and data. */
 import { existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { BadUsage } from "../../../config/bad-usage";
@@ -69,7 +69,7 @@ export interface MachineSurvey {
   readonly running: RunningMember | undefined;
   readonly isService: boolean;
   readonly hasData: boolean;
-  /** The user who has run the member, unless that is the service's. */
+  /** The user who previously ran the member. Undefined if that is the service user. */
   readonly former: Owner | undefined;
   readonly layout: Layout;
   readonly moves: readonly Move[];
@@ -172,7 +172,7 @@ interface ServiceSettings {
   readonly given: Given;
   readonly variables: Variables;
   readonly inUnit: Variables;
-  /** All variables in which a setup file may find a password, including those of this process. */
+  /** All variables from which a setup file may read a password, including those of this process. */
   readonly environment: Variables;
   readonly options: ServerOptions;
   readonly copies: readonly Copy[];
@@ -231,7 +231,7 @@ function enforce({ problem, warnings = [] }: Findings, warn: Warn): void {
   for (const warning of warnings) warn(warning);
 }
 
-/** What the settings, the setup file and the database refer to. */
+/** The files, backup locations and credentials that the settings, the setup file and the database refer to. */
 interface ServiceNeeds {
   readonly setup: SetupInputs;
   readonly backups: BackupLocations;

@@ -42,8 +42,8 @@ function mayUseAws(variables: Variables, { stored, declared = [], sources }: Bac
 }
 
 /**
- * The member's shell may have had its user's personal AWS credentials, which must not be stored unless the service may need
- * them. Variables that are installed already stay.
+ * Removes new AWS variables unless the service may need them, because the member may have inherited personal credentials
+ * from a user's shell. Variables that are already installed are kept.
  */
 export function withoutUnneededAws(
   variables: Variables,
@@ -94,7 +94,7 @@ export function locationChecksOf(
   isStrict: boolean,
 ): LocationCheck[] {
   const destinations = new Set([...(declared ?? []), ...stored]);
-  // A broken destination must not prevent the settings that replace it.
+  // A failing destination must not block the installation of settings that replace it.
   const isReplaced = (location: string): boolean => declared !== undefined && !declared.includes(location);
   return [
     ...Array.from(destinations, (location) => ({
@@ -110,6 +110,9 @@ export function locationChecksOf(
   ];
 }
 
-/** The database also names the files of single sign-on issuers. A setup file may replace those issuers. */
+/**
+ * Whether an unreadable file of a stored single sign-on issuer stops the installation. With a setup file it does not,
+ * because that file may replace the issuers.
+ */
 export const areIssuerFilesRequired = (isStrict: boolean, hasSetupFile: boolean): boolean =>
   isStrict && !hasSetupFile;

@@ -1,6 +1,7 @@
 /**
- * Decides which of the files that the settings name are copied to /etc/keelson, and what a new copy may overwrite.
- * `copy-updates.ts` explains the terms. A file in place is preferred, because it needs no timer and takes effect sooner.
+ * Decides which files referenced by the settings are copied to /etc/keelson, and what a new copy may overwrite. Reading a
+ * file in place is preferred, because changes then take effect without waiting for the refresh timer. See
+ * `copy-updates.ts` for the terms.
  */
 import type { Variables } from "../environment-file";
 import type { NamedFile } from "../settings";
@@ -14,13 +15,13 @@ export const isMasterKey = (variable: string): boolean => variable.startsWith("K
 /** Whether the file is in /etc/keelson already. */
 export const isInstalled = ({ path }: NamedFile): boolean => isWithin(paths.configuration, path);
 
-/** A cluster secret outside /etc/keelson is always copied to the same path, because the manual's rotation writes to that path. */
+/** An external cluster secret is always copied to the same path, because the documented rotation procedure writes there. */
 export const hasFixedPath = (variable: string): boolean => variable === secretVariable;
 
 export interface PlacementFacts extends NamedFile {
   /** The service cannot see home and temporary directories. */
   readonly isVisibleToService: boolean;
-  /** Whether the file is a master key on another file system than /etc. */
+  /** Whether the file is a master key on a different file system from /etc. */
   readonly isKeyOnOtherDisk: boolean;
 }
 
@@ -43,10 +44,10 @@ export interface DifferingCopy {
   readonly isCopyNewer: boolean;
 }
 
-/** An old command line must not undo a later edit, or a rotation of the secret. Such a run is refused. */
+/** Whether to refuse the run because repeating an old command could undo a later edit or a cluster secret rotation. */
 export function mayUndoLaterChange({ variable, isCopyEdited, isCopyNewer }: DifferingCopy): boolean {
   if (hasFixedPath(variable)) return true;
-  // The new copy of another key gets its own path, so the installed key is not lost.
+  // A different key is copied to a new path, so the installed key is not lost.
   if (isNeverReplaced(variable)) return false;
   return isCopyEdited && isCopyNewer;
 }

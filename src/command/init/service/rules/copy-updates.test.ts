@@ -30,7 +30,7 @@ test.each(["missing", "unchanged"] as const)("a copy stays if its original is %s
 });
 
 test.each<[string, Partial<ChangedOriginal>, CopyVerdict]>([
-  ["a renewed certificate is taken", {}, take],
+  ["a renewed certificate is copied", {}, take],
   ["a master key is refused", key, never],
   ["a cluster secret is refused", { variable: "KEELSON_CLUSTER_SECRET_FILE" }, never],
   ["a restore identity is refused", { variable: "KEELSON_RESTORE_IDENTITY_FILE" }, never],
@@ -52,8 +52,8 @@ test.each<[string, Partial<ChangedOriginal>, CopyVerdict]>([
 
 test.each([
   ["a missing file", { originalExists: false, wasDeleted: false, isFollowed: true }, true],
-  ["an accepted return", { originalExists: true, wasDeleted: true, isFollowed: true }, false],
-  ["a refused return", { originalExists: true, wasDeleted: true, isFollowed: false }, true],
+  ["a recreated file is accepted", { originalExists: true, wasDeleted: true, isFollowed: true }, false],
+  ["a recreated file is refused", { originalExists: true, wasDeleted: true, isFollowed: false }, true],
   ["a refused change", { originalExists: true, wasDeleted: false, isFollowed: false }, false],
 ])("the record of a deletion after %s", (_rule, facts, isDeleted) => {
   expect(countsAsDeleted(facts)).toBe(isDeleted);

@@ -1,5 +1,5 @@
 /**
- * Decides when a copy in /etc/keelson takes the content of its original. `admin-token.ts` has the rules for the admin token.
+ * Decides when a copy in /etc/keelson is updated from its original. `admin-token.ts` has the rules for the admin token.
  *
  * The service reads a copy of each file that it cannot read in place. A timer applies these rules as root, with no operator
  * present. The installer records the checksum that both files had when they were last equal. An original that differs from
@@ -51,7 +51,7 @@ export type CopyFacts = { readonly original: "missing" | "unchanged" } | Changed
 export function decideUpdate(facts: CopyFacts): CopyVerdict {
   // The operator may delete the original, or edit only the copy.
   if (facts.original !== "changed") return keep;
-  // Both files got the same edit, so taking the original only records the new checksum.
+  // Both files have the same new content, so the update only records the new checksum.
   if (facts.equalsCopy) return take;
   if (isNeverReplaced(facts.variable) || facts.isConverted)
     return refuse("it is never updated automatically");
@@ -69,7 +69,10 @@ export interface DeletionFacts {
   readonly isFollowed: boolean;
 }
 
-/** A deletion is remembered until the original is accepted again. A file that returns unchanged was only unavailable. */
+/**
+ * An original counts as deleted until it exists again and is accepted. If it reappears unchanged, it is assumed to have
+ * been temporarily unavailable.
+ */
 export function countsAsDeleted({ originalExists, wasDeleted, isFollowed }: DeletionFacts): boolean {
   return !originalExists || (wasDeleted && !isFollowed);
 }

@@ -54,7 +54,7 @@ export interface MissingDataFacts {
   readonly missingMount: string | undefined;
   /** Whether the installer has set up the service before. */
   readonly wasInstalled: boolean;
-  /** Whether this run sets --restore-from. A setting that is merely installed does not count. */
+  /** Whether this run sets --restore-from. A value from an earlier installation does not count. */
   readonly requestsRestore: boolean;
   readonly directoryExists: boolean;
   readonly hasData: boolean;
@@ -63,7 +63,7 @@ export interface MissingDataFacts {
 
 export function checkMissingData(facts: MissingDataFacts): Findings {
   const { dataDirectory, missingMount } = facts;
-  // This rule has no exception, because data beneath a mount point may be an old copy, from before the move to that disk.
+  // This check applies even if data exists: files under an unmounted mount point may be a stale copy.
   if (missingMount !== undefined)
     return {
       problem: `${missingMount} is not mounted, so the installed service would start without its data; mount it. If the disk is lost or no longer used, remove its line from ${paths.dropIn}`,

@@ -74,7 +74,7 @@ export function noSettingsProblem(sources: SettingSources, hasServerFlags: boole
   return `no member is running with the data directory ${namedDirectoryOf(sources)}; pass the server flags after "--"`;
 }
 
-/** The settings of an interrupted run apply only if no member is running, because a running member's are current. */
+/** The settings of an interrupted run apply only if no member is running. Otherwise the running member's settings apply. */
 function inheritedSettings({ isServiceRunning, adopted, interrupted }: SettingSources): Given | undefined {
   if (isServiceRunning) return undefined;
   if (adopted === undefined) return interrupted;

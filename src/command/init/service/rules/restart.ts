@@ -5,7 +5,7 @@ export interface ChangeFacts {
   /** How the member is running before the installation. */
   readonly member: "service" | "started by hand" | "stopped";
   readonly movesData: boolean;
-  /** Whether an interrupted run has left its settings. */
+  /** Whether an interrupted run has saved its settings. */
   readonly wasInterrupted: boolean;
   /** Whether the plan installs the executable, the user, a copy or a unit file. */
   readonly hasPreparations: boolean;
@@ -13,7 +13,7 @@ export interface ChangeFacts {
 }
 
 export interface ServiceChanges {
-  /** Whether the settings must be saved for a repeated run, because they would be lost with the process or the old directory. */
+  /** Whether the settings must be saved for a retry, because stopping the process or moving its data would lose them. */
   readonly takesOver: boolean;
   readonly writesSettings: boolean;
   /** A service is outdated if a file or a variable that it reads at its start has changed since then. */
@@ -24,7 +24,7 @@ export function serviceChangesOf(facts: ChangeFacts): ServiceChanges {
   const isService = facts.member === "service";
   const takesOver =
     !isService && (facts.member === "started by hand" || facts.movesData || facts.wasInterrupted);
-  // The step that writes the environment file also deletes the saved settings, so a takeover always needs it.
+  // The step that writes the environment file also deletes the saved settings, so it must run whenever they are saved.
   const writesSettings = facts.changesSettings || takesOver;
   const isUntouched = isService && !facts.hasPreparations && !writesSettings;
   return { takesOver, writesSettings, start: isUntouched ? "if outdated" : "always" };
@@ -46,7 +46,7 @@ export type StopRule =
   | { readonly kind: "ask the cluster" }
   | { readonly kind: "refused"; readonly reason: string };
 
-/** A restart must not cost the cluster its quorum. */
+/** Decides which check is required before the member is stopped, so that the cluster does not lose quorum. */
 export function stopRuleOf(facts: StopFacts): StopRule {
   // A member without data does not serve yet.
   if (!facts.stopsMember || !facts.hasData || facts.isForced) return { kind: "no check" };
@@ -64,11 +64,14 @@ export interface StartFacts {
 }
 
 const startTimeoutMs = 600_000;
-/** Without a successful stop check, the member's peers may be down, or may be set up after this machine. */
+/** The shorter timeout for a member that was not confirmed safe to stop. Its peers may be down or not installed yet. */
 const peersTimeoutMs = 10_000;
 const blockedTimeoutMs = 45_000;
 
-/** Applies until the member is running and in sync. After "fail", the installer returns to what ran before, if anything did. */
+/**
+ * Decides whether to keep waiting for the member to be in sync. On "fail", the installer rolls back if a member was
+ * running before.
+ */
 export function decideWait(
   { state, wasSafeToStop }: StartFacts,
   waitedMs: number,
