@@ -30,16 +30,16 @@ export const recordsLevel = 4;
 export const readsWithTermLevel = 4;
 /** A live migration can write into the cluster (`state/migration.ts`). */
 export const migrationLevel = 4;
-/** Users can create moments, and writes with an automatic rollback (`state/safeguards/`). */
+/** Users can create moments (named points in time) and make writes with automatic rollback (`state/safeguards/`). */
 export const safeguardsLevel = 4;
 /** The history distinguishes a lease expiry from a client's deletion (`state/history/writers.ts`). */
 export const leaseExpiryWriterLevel = 4;
 
 // Level 5 (release 0.3.0)
 
-/** Permissions deny by default, and the commands of members are marked as such (`state/auth/authorize.ts`). */
+/** Access is denied by default, and a member's internal commands are marked as internal (`state/auth/authorize.ts`). */
 export const strictAuthLevel = 5;
-/** A new password ends the user's older logins (`state/auth/auth-table.ts`). */
+/** A password change invalidates the user's existing logins (`state/auth/auth-table.ts`). */
 export const passwordRevisionsLevel = 5;
 /** A console session is valid on every member (`service/auth/shared-sessions.ts`). */
 export const sharedSessionsLevel = 5;
@@ -47,7 +47,7 @@ export const sharedSessionsLevel = 5;
 export const setupLevel = 5;
 /** Prefixes and users can have quotas, and full pools keep a reserve for other users (`state/quotas/`). */
 export const quotasLevel = 5;
-/** An idempotency key belongs to its user (`state/idempotency/stored-results.ts`). */
+/** Idempotency keys are scoped to a user (`state/idempotency/stored-results.ts`). */
 export const userIdempotencyLevel = 5;
 /** A transaction is refused if its response or its scans exceed a limit (`state/txn/txn-cost.ts`). */
 export const responseLimitsLevel = 5;
@@ -76,7 +76,7 @@ export const guardedFormatLevel = 5;
 
 /** The cluster stores issuers, and a command carries the subject of its token (`state/auth/auth-table.ts`). */
 export const singleSignOnLevel = 6;
-/** Byte quotas also count the versions that rollbacks save, and long deleted keys (`state/quotas/growth.ts`). */
+/** Byte quotas also count the versions that rollbacks save, and deleted keys over 1 KiB (`state/quotas/growth.ts`). */
 export const retainedBytesLevel = 6;
 /** A restore with users can keep authentication enabled (`member/restore/coordinator.ts`). */
 export const restoreKeepsAuthLevel = 6;
@@ -109,7 +109,7 @@ export const backupVerificationLevel = 7;
 export const replayedDatabaseLevel = 7;
 /** A live migration can erase its target and start again (`service/rpc/migration.ts`). */
 export const migrationResetLevel = 7;
-/** The quota allowance that a database inherited can end (`member/housekeeping/conversion.ts`). */
+/** The cluster can remove the extra quota that a database inherited from 0.4.0 (`member/housekeeping/conversion.ts`). */
 export const allowanceEndLevel = 7;
 /** A member repeats its checks on request, before another is reported safe to stop (`service/status/stop-check.ts`). */
 export const stopRecheckLevel = 7;

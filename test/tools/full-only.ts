@@ -1,9 +1,9 @@
 /**
- * Path prefixes of the system tests that run only in `npm run test:full`. A new entry must be a long search, an
- * outside suite or a test that needs kubeadm.
+ * Path prefixes of the system tests that run only in `npm run test:full`. Add only long randomized tests, third-party test
+ * suites and tests that need kubeadm.
  *
- * Every subject and every promise of the manual must keep a test in CI, which
- * `test/suites.test.ts` and `test/manual-promises.system.test.ts` check.
+ * CI must still run a test for every subject (`subjects.ts`) and for every guarantee that the manual marks as a promise.
+ * `test/suites.test.ts` and `test/manual-promises.system.test.ts` check this.
  */
 export const fullOnlyPaths: readonly string[] = [
   // Searches and matrices

@@ -1,4 +1,4 @@
-/** The level says how much a test file does. `test/README.md` says which command runs which level. */
+/** The test level controls how many cases a test file runs. `test/README.md` lists the level of each command. */
 
 const levels = ["quick", "ci", "full"] as const;
 export type Level = (typeof levels)[number];
@@ -9,13 +9,13 @@ function levelOf(name: string): Level {
   return found;
 }
 
-/** The default lets plain `bun test FILE` repeat a failure of CI. */
+/** Defaults to "ci", so that plain `bun test FILE` reproduces a CI failure. */
 const level = levelOf(process.env["TEST_LEVEL"] || "ci");
 
 /** True in `npm test`. */
 export const isQuickLevel = level === "quick";
 
-/** True in `npm run test:full`. Test files use it to enable long searches and further versions of other programs. */
+/** True in `npm run test:full`. Test files use it to enable long randomized tests and more versions of other programs. */
 export const isFullLevel = level === "full";
 
 /** Chooses a value, such as a number of seeds, for the current level. The full level defaults to the value for CI. */

@@ -64,5 +64,5 @@ export const anchorsOf = (text: string): string[] =>
     slugOf(heading!),
   );
 
-/** Matches the comment that follows a promise. Its groups are the file and the title of the promise's test. */
+/** Matches the HTML comment that links a guarantee in the manual to its test. Captures the test's file and title. */
 export const promiseComment = /<!-- promise: (\S+) "(.*?)" -->/g;

@@ -44,7 +44,7 @@ export function startsWithAny(file: string, paths: readonly string[]): boolean {
   return paths.some((path) => file.startsWith(path));
 }
 
-/** A system test may need root and tools, and has its own process. All other files are unit tests. */
+/** A system test may need root and tools, and runs in its own process. All other test files are unit tests. */
 export function isSystemFile(file: string): boolean {
   return (
     /\.system\.test\.tsx?$/.test(file) || systemFolders.some((folder) => file.startsWith(`test/${folder}/`))

@@ -50,7 +50,7 @@ function partsOf(entries: readonly BaselineEntry[]): BaselineEntry[][] {
   return parts;
 }
 
-/** Forgets the first of the unlisted objects, until the others fit into their limit. */
+/** Drops entries of objects that the file does not list, oldest first, until the rest fit in `unlistedBytesMax`. */
 function withinLimit(entries: readonly BaselineEntry[]): BaselineEntry[] {
   const kept: BaselineEntry[] = [];
   let unlistedBytes = 0;
@@ -62,12 +62,12 @@ function withinLimit(entries: readonly BaselineEntry[]): BaselineEntry[] {
   return kept.toReversed();
 }
 
-/** The history repeats what the file lists, so that {@link readBaseline} can tell what release 0.5.0 has changed since. */
+/** A history entry includes a copy of the file's values, so that {@link readBaseline} can detect changes by a 0.5.0 member. */
 function historyEntryOf({ former, applied, ...listed }: BaselineEntry): BaselineEntry {
   return { id: listed.id, former, applied, ...(valuesOf(listed).size > 0 && { listed }) } as BaselineEntry;
 }
 
-/** Replaces `records`, unless they already have these entries. */
+/** Plans to replace `records` with `entries`, unless the contents are equal. */
 export function recordBaseline(
   plan: Plan,
   records: BaselineRecords,

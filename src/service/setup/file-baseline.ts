@@ -1,4 +1,4 @@
-/** Reads the baseline, compares a setup and its passwords with it, and records the next one. See `rules/baseline.ts`. */
+/** Reads the baseline, compares a setup with it, and records the new baseline. See `rules/baseline.ts`. */
 import { setupBaselineLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { baselineKind } from "../../state/setup";
@@ -19,7 +19,7 @@ import { restrictedBy } from "./rules/precedence";
 import type { Plan } from "./section";
 import type { Setup } from "./setup";
 
-/** Compares one version of the file with the baseline and the cluster. An instance serves one call of one method. */
+/** Compares one version of the file with the baseline and the cluster. Create a new instance for each method call. */
 export class FileBaseline {
   readonly #records: BaselineRecords;
   readonly #baseline: Baseline;
@@ -77,7 +77,7 @@ export class FileBaseline {
     recordBaseline(plan, this.#records, baselineAfterCommand(this.#baseline, this.#merge.listed));
   }
 
-  /** Notes a hash of each listed password for the next baseline. Returns the facts by user name. */
+  /** Adds a hash of each password in the file to the new baseline. Returns the comparison results by user name. */
   async #comparePasswords(plan: Plan): Promise<Map<string, PasswordFacts>> {
     const facts = new Map<string, PasswordFacts>();
     for (const { name, password } of this.setup.users ?? []) {
@@ -96,7 +96,7 @@ export class FileBaseline {
     return facts;
   }
 
-  /** Whether the file would undo the access of a later version. `rules/outdated.ts` has the signs. */
+  /** Whether the file would undo access changes made by a later version. See `rules/outdated.ts` for the checks. */
   async isOutdated(plan: Plan): Promise<boolean> {
     if (this.#records.length === 0) return false;
     const merged = await this.compare();

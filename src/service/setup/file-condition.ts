@@ -39,7 +39,7 @@ export function changesPending(path: string, changes: string, remedy: string): C
   return failure(path, "has changes that are not applied", changes, remedy);
 }
 
-/** Without `failingForMs`, the attempts may fail for any length of time. */
+/** The condition becomes overdue once `failingForMs` reaches `patienceMs`. Omit the argument if there is no deadline. */
 export function notAppliedYet(problem: string, failingForMs = 0): Condition {
   const text = `The setup file is not applied yet: ${problem}.`;
   return failingForMs < patienceMs ? notChecked(name, text) : overdue(name, text);

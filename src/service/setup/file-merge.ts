@@ -1,4 +1,4 @@
-/** Gathers the facts about each object of a setup file, and merges it with the cluster as `rules/` decides. Writes nothing. */
+/** Merges each object of a setup file with the cluster's state, using the functions in `rules/`. Does not modify the cluster. */
 import type { MemberWith } from "../../member/member";
 import type { Issuer as StoredIssuer } from "../../proto/gen/keelson/command_pb";
 import { rootName } from "../../state/auth/auth-table";
@@ -50,7 +50,7 @@ export class FileMerge {
   readonly listed = new Map<string, BaselineEntry>();
   /** By object id, the grants that the cluster has before the file is applied, but not afterwards. */
   readonly revoked = new Map<string, Set<string>>();
-  /** The listed users who stay deleted, and the users of rules from outside the file, who may be deleted too. */
+  /** Users that may not exist: deleted users that the file still lists, and the users of issuer rules added outside the file. */
   readonly possiblyAbsentUsers = new Set<string>();
   #hashCount = 0;
 
@@ -130,7 +130,7 @@ export class FileMerge {
     });
     if (granted === undefined || stored === undefined) return granted;
     const rules = await this.#keepRestrictions(granted, stored);
-    // A rule that the file does not list must not block the file if its user is deleted.
+    // An issuer rule that was added outside the file may name a deleted user. That must not cause the file to be rejected.
     const keptFromCluster = new Set(rules).intersection(new Set(stored.rules));
     for (const { user } of keptFromCluster) this.possiblyAbsentUsers.add(user);
     return rules;
@@ -174,7 +174,7 @@ export class FileMerge {
     const inFile = this.setup.authentication;
     const id = objectIdOf({ kind: "authentication" });
     this.noteListed(id, { grants: inFile === false ? authenticationOffId : "" });
-    // Any file without `authentication: false` revokes that value, so that a later edit can set it again.
+    // Record `authentication: false` as revoked when the file omits it, so that a later edit can set it again.
     this.revoked.set(id, new Set([authenticationOffId]));
     const isEnabled = this.member.state.auth.enabled;
     if (!keepsAuthentication({ inFile, isEnabled, entry: this.baseline.get(id) })) return {};
@@ -208,7 +208,8 @@ export class FileMerge {
     const inCluster = await this.#identify(grants.inCluster!, kind);
     const previousIds = valuesOf(this.baseline.get(storedId));
     const { granted, withheld, revokedIds } = mergeGrants({ inFile, inCluster, previousIds, knownIds }, kind);
-    // A renamed issuer loses all grants under its old name, so that they can return with that name.
+    // When an issuer is renamed, record its rules as revoked under the old name. Otherwise, reverting the rename could treat
+    // them as removed outside the file, and would not grant them.
     if (storedId !== id) this.revoked.set(storedId, new Set(inCluster.map((one) => one.id)));
     this.revoked.set(id, revokedIds);
     for (const grant of withheld) this.withheld.push(`${kind.textOf(grant)} of ${name}`);

@@ -38,7 +38,7 @@ async function planAuthentication({ users = [] }: Setup, plan: Plan): Promise<vo
   const { auth } = plan.member.state;
   // Authentication cannot be enabled without root. If root exists, it keeps its password and its roles.
   const listed = users.find(({ name }) => name === rootName);
-  assert(listed !== undefined, "a validated setup that requires authentication lists root");
+  assert(listed !== undefined, "a validated setup that requires authentication must list the root user");
   const roles = inByteOrder(new Set([rootName, ...(auth.user(rootName)?.roles ?? [])]));
   plan.keptPasswords.add(rootName);
   await planSetup({ users: [{ ...listed, roles }], authentication: true }, plan);
@@ -68,7 +68,10 @@ function warningAbout(items: readonly string[], text: string): string[] {
   return items.length === 0 ? [] : [`${text}: ${listOf(items)}`];
 }
 
-/** Without a baseline, any change of access may undo a removal, unless the cluster has no users of its own yet. */
+/**
+ * Returns the changed users, roles and issuers if there is no baseline, because any such change may restore removed access.
+ * Returns an empty list if the cluster has no users other than a root user without a password.
+ */
 function untrackedChanges({ member, changes }: Plan): string[] {
   const { auth, namedRecords } = member.state;
   if (namedRecords.count(baselineKind) > 0) return [];

@@ -1,4 +1,4 @@
-/** Records which version of the setup file each member has, and gathers the facts for `rules/versions.ts`. */
+/** Records which version of the setup file each member has, and collects the inputs for `rules/versions.ts`. */
 import { createHash } from "node:crypto";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";

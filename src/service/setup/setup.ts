@@ -68,7 +68,7 @@ export async function planSetup(setup: Setup, plan: Plan): Promise<void> {
   noteExistingRules(plan);
 }
 
-/** A rule from before a user's creation shows no difference of its own, although it starts to grant access. */
+/** Adds existing issuer rules to the diff of the new user that they name. The rules are unchanged, but start to grant access. */
 function noteExistingRules(plan: Plan): void {
   const { issuers: stored } = plan.member.state.auth;
   for (const { action, kind, name, details } of plan.changes) {

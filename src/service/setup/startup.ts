@@ -1,4 +1,4 @@
-/** Applies `--apply-file` when a member starts, and holds clients back until then. `rules/serving.ts` has the rules. */
+/** Applies `--apply-file` when a member starts, and delays serving clients until then. See `rules/serving.ts`. */
 import { ownCall } from "../../api/plain-call";
 import type { Condition } from "../../base/domain/condition";
 import { isRefusal, messageOf, refuse } from "../../base/errors";
@@ -62,7 +62,7 @@ interface StartupParts {
   readonly onDisk: () => FileOnDisk | undefined;
 }
 
-/** What the last plan of a successful attempt has found. */
+/** The result of a successful attempt, taken from its final plan. */
 interface Attempt {
   readonly facts: FileFacts;
   readonly action: FileAction;

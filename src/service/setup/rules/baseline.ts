@@ -5,7 +5,7 @@
  * The baseline has an entry for each object: a user, a role, an issuer, or the setting `authentication`. The values of an
  * object are its existence, and hashes of its grants, settings and password. An entry has three groups of values:
  *
- * - `grants`, `settings` and `password` are what the previous file listed, which is the version that was applied last.
+ * - `grants`, `settings` and `password` hold the values of the previous file (the version that was applied last).
  * - `applied` is what `keelson apply` has set, or what the file has stopped listing without revoking it.
  * - `former` is what only earlier versions of the file listed.
  *
@@ -28,7 +28,7 @@ export function objectIdOf(object: SetupObject): string {
   return hash("sha256", objectText(object), "base64").slice(0, 12);
 }
 
-/** All ids have six characters, because an entry stores those of its grants without separators. */
+/** Returns a six-character id. The length is fixed because an entry concatenates its grant ids without separators. */
 export function valueIdOf(text: string): string {
   return hash("sha256", text, "base64").slice(0, 6);
 }
@@ -47,7 +47,7 @@ export function valuesOf({ grants, settings, password }: Partial<BaselineEntry> 
   ]);
 }
 
-/** Returns the values that were set once, so that the file must not set them again. */
+/** Returns the "known" values, as defined above. The file must not restore them if they were removed from the cluster. */
 export function knownValues(entry: BaselineEntry | undefined): Set<string> {
   return new Set([...valuesOf(entry), ...(entry?.applied ?? [])]);
 }

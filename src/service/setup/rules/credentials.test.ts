@@ -19,8 +19,8 @@ test.each<[string, Partial<AuthenticationFacts>, boolean]>([
   ["is ignored without a baseline", {}, true],
   ["is ignored if the previous file had it", { entry: { id: "", grants: off } }, true],
   ["is ignored if keelson apply has set it", { entry: { id: "", grants: "", applied: [off] } }, true],
-  ["counts after an edit", { entry: { id: "", grants: "" } }, false],
-  ["counts after a revert", { entry: { id: "", grants: "", former: [off] } }, false],
+  ["takes effect after an edit", { entry: { id: "", grants: "" } }, false],
+  ["takes effect after a revert", { entry: { id: "", grants: "", former: [off] } }, false],
   ["is not overridden while authentication is disabled", { isEnabled: false }, false],
   ["is not the default", { inFile: undefined }, false],
 ])("authentication: false %s", (_, change, keeps) => {

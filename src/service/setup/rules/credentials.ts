@@ -4,7 +4,7 @@ import { knownValues, valueIdOf } from "./baseline";
 
 /** The facts about a user for whom the file lists a password. */
 export interface PasswordFacts {
-  /** The baseline shows that the listed password was set once. */
+  /** The baseline shows that the listed password has been set before. */
   readonly isKnown: boolean;
   readonly userExists: boolean;
   /** The user has the listed password. */
@@ -13,7 +13,7 @@ export interface PasswordFacts {
 
 /**
  * A password that was replaced outside the file may have leaked. So the user keeps the replacement until the file lists a
- * password that is not known. In all other cases, the file's password takes precedence.
+ * password that the baseline does not know. In all other cases, the file's password takes precedence.
  */
 export function keepsReplacedPassword({ isKnown, userExists, isCurrent }: PasswordFacts): boolean {
   return isKnown && userExists && !isCurrent;

@@ -1,4 +1,4 @@
-/** What is special about the grants of roles, users and issuers in the merge of `grants.ts`. */
+/** Defines how `grants.ts` compares each kind of grant: a role's permissions, a user's roles and an issuer's rules. */
 import type { Permission } from "../../../proto/gen/etcd/auth_pb";
 import type { Issuer_Rule } from "../../../proto/gen/keelson/command_pb";
 import { inByteOrder, rootName } from "../../../state/auth/auth-table";
@@ -33,7 +33,7 @@ export function roleGrants(accessOfRole: (name: string) => Access): GrantKind<st
     scopeOf: (name) => name,
     granteeOf: sameClients,
     accessOf: accessOfRole,
-    // Every role covers a role without permissions, so coverage does not show that such a role was widened.
+    // Any role includes the access of an empty role, so a removed empty role is never treated as widened.
     canBeWidened: (name) => accessOfRole(name).length > 0,
   };
 }
@@ -46,7 +46,7 @@ export function rolesToMerge(
   return user === rootName ? [rootName, ...(inCluster ?? [])] : inCluster;
 }
 
-/** A role that stays deleted is not granted, not even to a new user. */
+/** Filters out deleted roles, so that they are not granted even to a new user. */
 export function withoutDeletedRoles(
   granted: readonly string[],
   existingRoles: ReadonlySet<string>,

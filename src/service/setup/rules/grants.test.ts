@@ -37,13 +37,13 @@ test.each([
   // rule, previous file, cluster, file, granted, withheld, revoked
   ["a new one is granted", "a", "a", "a b", "a b", "", ""],
   ["a dropped one is revoked", "a b", "a b", "a", "a", "", "b"],
-  ["one from outside is revoked", "a", "a ab", "a", "a", "", "ab"],
+  ["a role granted outside the file is revoked", "a", "a ab", "a", "a", "", "ab"],
   ["a removed one stays removed", "a b", "a", "a b", "a", "b", ""],
   ["a narrower replacement stays", "a", "ab", "a", "ab", "a", ""],
-  ["a replacement goes when the file drops the original", "a", "ab", "", "", "", "ab"],
+  ["a replacement is revoked when the file drops the original", "a", "ab", "", "", "", "ab"],
   ["an unrelated replacement is revoked", "a", "b", "a", "", "a", "b"],
   ["one from the previous file is not a replacement", "a ab", "ab", "a", "", "a", "ab"],
-  ["a widened one goes back", "ab", "a", "ab", "ab", "", "a"],
+  ["a widened role is reset to the file's", "ab", "a", "ab", "ab", "", "a"],
   ["root is wider than any other", "a", "root", "a", "a", "", "root"],
   ["a narrower replacement widens no other role", "a abc", "ab", "a abc", "ab", "a abc", ""],
   ["an empty one is never widened", "none", "a", "none", "", "none", "a"],
@@ -67,11 +67,11 @@ function parsePermission(text: string): Permission {
 
 test.each([
   // rule, previous file, cluster, file, granted
-  ["less access stays", "a:readwrite", "a:read", "a:readwrite", "a:read"],
-  ["more access goes back", "a:read", "a:readwrite", "a:read", "a:read"],
+  ["reduced access is kept", "a:readwrite", "a:read", "a:readwrite", "a:read"],
+  ["widened access is reset", "a:read", "a:readwrite", "a:read", "a:read"],
   ["writing does not replace reading", "a:read", "a:write", "a:read", ""],
-  ["the file's new one wins its range", "a:read", "ab:read", "a:read ab:write", "ab:write"],
-  ["narrowing beats widening", "ab:readwrite", "ab:read a:readwrite", "ab:readwrite", "ab:read"],
+  ["the file takes precedence for the same range", "a:read", "ab:read", "a:read ab:write", "ab:write"],
+  ["narrowing overrides widening", "ab:readwrite", "ab:read a:readwrite", "ab:readwrite", "ab:read"],
 ])("permissions of a role: %s", (_, previous, cluster, file, granted) => {
   const merged = mergeGrants(factsOf(parsePermission, previous, cluster, file), permissionGrants);
   expect(merged.granted).toEqual(words(granted).map(parsePermission));
@@ -82,13 +82,13 @@ test.each([
   ["a replacement keeps the position", "x:root y:b", "y:b x:a", "x:a y:b"],
   ["one for other tokens is not a replacement", "x:root", "y:a", ""],
   ["one for other tokens widens nothing", "x:a", "y:root", ""],
-  ["a widened one goes back, even to no access", "x:none", "x:a", "x:none"],
+  ["a widened rule is reset, even to no access", "x:none", "x:a", "x:none"],
 ])("rules of an issuer: %s", (_, file, cluster, granted) => {
   const merged = mergeGrants(factsOf(parseRule, file, cluster, file), ruleGrants(accessByName));
   expect(formatRules(merged.granted)).toBe(granted);
 });
 
-test("only root never counts as deleted", () => {
+test("a missing user or role is treated as deleted, except for root", () => {
   expect([rolesToMerge("root", undefined), permissionsToMerge("root", undefined)]).toEqual([["root"], []]);
   expect([rolesToMerge("web", undefined), permissionsToMerge("web", undefined)]).toEqual([
     undefined,

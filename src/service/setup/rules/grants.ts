@@ -1,6 +1,6 @@
 /**
  * Decides which grants a listed role, user or issuer has after `--apply-file`. A grant is a permission of a role, a role of a
- * user, or a rule of an issuer. The flag leaves objects alone that the file does not list.
+ * user, or a rule of an issuer. The flag does not change objects that the file does not list.
  *
  * This is a three-way merge of the file, the cluster and the baseline. The file takes precedence, except over a change from
  * outside the file that has reduced access. An operator may have made that change in an emergency, so no restart may undo it.
@@ -31,7 +31,7 @@ export interface GrantKind<Grant> {
   /** Identifies the clients that get the access. A grant can only replace one for the same clients. */
   granteeOf(grant: Grant): string;
   accessOf(grant: Grant): Access;
-  /** Whether another grant that includes this one's access shows that this one was widened. */
+  /** Whether this grant is treated as widened, rather than removed, when its replacements include all of its access. */
   canBeWidened(grant: Grant): boolean;
 }
 
@@ -46,7 +46,7 @@ export interface GrantFacts<Grant> {
   readonly inCluster: readonly Identified<Grant>[];
   /** The grants that the previous file listed. */
   readonly previousIds: ReadonlySet<string>;
-  /** The grants that were set once, including the previous file's. See `baseline.ts`. */
+  /** The grants that the baseline knows, including those of the previous file. `baseline.ts` defines "known". */
   readonly knownIds: ReadonlySet<string>;
 }
 
@@ -55,13 +55,13 @@ export interface MergedGrants<Grant> {
   readonly granted: Grant[];
   /** The grants that the file lists, but does not grant again. */
   readonly withheld: Grant[];
-  /** The grants that the cluster has, and that the file takes away. */
+  /** The cluster's grants that the file revokes. */
   readonly revokedIds: Set<string>;
 }
 
 /**
  * 1. A listed grant is granted, unless it was removed outside the file.
- * 2. A removed grant is granted nevertheless if it was only widened.
+ * 2. A removed grant is still granted if it was widened, that is, replaced by grants that include all of its access.
  * 3. An unlisted grant is revoked, unless it is a narrower replacement for removed ones.
  */
 export function mergeGrants<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
@@ -94,15 +94,15 @@ export function mergeGrants<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Gra
   return { granted: [...granted], withheld, revokedIds };
 }
 
-/** A listed grant that was set once, and that the cluster lacks, was removed outside the file. */
+/** Returns the grants that were removed outside the file: those in the file and the baseline, but not in the cluster. */
 function removedOutside<Grant>({ inFile, inCluster, knownIds }: GrantFacts<Grant>): Set<Identified<Grant>> {
   const clusterIds = idsOf(inCluster);
   return new Set(inFile.filter(({ id }) => knownIds.has(id) && !clusterIds.has(id)));
 }
 
 /**
- * Only a grant that was added outside the file can have replaced a removed one. It does not count if the file grants
- * something for the same scope, because the object cannot have both.
+ * Returns the grants that were added outside the file, and so may have replaced a removed grant. Excludes a grant if the file
+ * grants another with the same scope, because an object has only one grant per scope.
  */
 function possibleReplacements<Grant>(
   { inFile, inCluster, previousIds }: GrantFacts<Grant>,
@@ -114,7 +114,7 @@ function possibleReplacements<Grant>(
   return inCluster.filter(({ grant, id }) => !previousIds.has(id) && !takenScopes.has(scopeOf(grant)));
 }
 
-/** A replacement stays if it grants nothing beyond the removed grants. Dropping it too would lock its clients out. */
+/** Returns the candidates that grant no more than the removed grants. They are kept to avoid locking out their clients. */
 function narrowerReplacements<Grant>(
   candidates: readonly Identified<Grant>[],
   removed: ReadonlySet<Identified<Grant>>,
@@ -125,7 +125,10 @@ function narrowerReplacements<Grant>(
   return new Map(narrower.map((one) => [kind.scopeOf(one.grant), one]));
 }
 
-/** A grant that wider ones have replaced is still in effect, so granting it again restores no access. */
+/**
+ * Returns a function that tells whether `wider` includes all the access of a removed grant. Granting it again is then safe,
+ * because its clients never lost that access.
+ */
 function widenedBy<Grant>(
   wider: readonly Identified<Grant>[],
   kind: GrantKind<Grant>,

@@ -17,10 +17,10 @@ const emptyFile: AppliedFile = {
 const revoked = new Map([[id, new Set(["grant1"])]]);
 const issuer = { grants: "grant1", settings: "url" };
 
-// The comparison is by JSON, because the order of the fields is stored.
+// Compare JSON strings, because the field order affects the stored record.
 test.each<[string, Fields, Partial<AppliedFile>, Fields]>([
   [
-    "a revoked grant may return",
+    "a revoked grant can be granted again",
     { grants: "grant1" },
     { listed: only({ grants: "" }), revoked },
     { grants: "", former: ["grant1"] },
@@ -38,32 +38,32 @@ test.each<[string, Fields, Partial<AppliedFile>, Fields]>([
     { password: "$1", applied: ["+"] },
   ],
   [
-    "a deleted user's password does not",
+    "a deleted user's password becomes a former value",
     { grants: "", password: "$1" },
     {},
     { former: ["$1"], applied: ["+"] },
   ],
   ["an unlisted issuer keeps its entry", issuer, { issuersInCluster: [id] }, issuer],
   [
-    "a renamed issuer does not",
+    "a renamed issuer loses the current values under its old name",
     issuer,
     { issuersInCluster: [id], revoked },
     { former: ["grant1", "0url"], applied: ["+"] },
   ],
   [
-    "the command's password stays known",
+    "a password set by keelson apply stays known",
     { applied: ["$2"] },
     { listed: only({ password: "$1" }) },
     { password: "$1", applied: ["$2"] },
   ],
   [
-    "the file's password releases the command's",
+    "setting the file's password allows reuse of one set by keelson apply",
     { applied: ["$2"] },
     { listed: only({ password: "$1" }), usersWithListedPassword: new Set([id]) },
     { password: "$1", former: ["$2"] },
   ],
   [
-    "the oldest password is forgotten",
+    "the oldest password is evicted",
     { password: "$5", former: ["$1", "$2", "$3", "$4"] },
     {},
     { former: ["$2", "$3", "$4", "$5"] },
@@ -74,7 +74,7 @@ test.each<[string, Fields, Partial<AppliedFile>, Fields]>([
   );
 });
 
-test("listed objects are the last to be forgotten", () => {
+test("listed objects are evicted last", () => {
   const listed = only({ grants: "" });
   const before = new Map(listed).set("b", { id: "b", grants: "" });
   expect(baselineAfterFile(before, { ...emptyFile, listed }).map((entry) => entry.id)).toEqual(["b", "a"]);
@@ -84,7 +84,7 @@ test.each<[string, Fields, Fields, Fields]>([
   ["a grant becomes known", { grants: "" }, { grants: "grant1" }, { grants: "", applied: ["grant1"] }],
   ["a password becomes known", { password: "$1" }, { password: "$2" }, { password: "$1", applied: ["$2"] }],
   [
-    "the file's password releases the others",
+    "setting the file's password allows reuse of earlier passwords",
     { password: "$1", applied: ["$2"] },
     { password: "$1" },
     { password: "$1", former: ["$2"] },

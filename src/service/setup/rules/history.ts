@@ -1,16 +1,16 @@
-/** Decides what the baseline remembers after a setup is applied. `baseline.ts` explains the fields of an entry. */
+/** Decides what the baseline retains after a setup is applied. `baseline.ts` explains the fields of an entry. */
 import type { BaselineEntry } from "../../../state/setup";
 import { type Baseline, isPasswordHash, valuesOf } from "./baseline";
 
-/** A new password costs a bcrypt comparison with each remembered one. */
+/** Limits the password history, because a new password needs one bcrypt comparison per stored hash. */
 const passwordsMax = 4;
 /**
- * An entry must fit into one stored record, so `former` and `applied` keep only their newest values. The file can grant a
- * forgotten value again.
+ * An entry must fit in one stored record, so `former` and `applied` keep only their newest values. Once a value is evicted,
+ * the file can grant it again.
  */
 const valuesMax = 1_500;
 
-/** What applying a file does. All keys and set members that stand for objects are object ids. */
+/** The effects of applying a file. Users, roles and issuers are identified by their object ids. */
 export interface AppliedFile {
   /** What the file lists, including the access that it does not grant again. */
   readonly listed: Baseline;
@@ -31,7 +31,7 @@ export function baselineAfterFile(before: Baseline, file: AppliedFile): Baseline
   const after = new Map(before);
   for (const id of new Set([...before.keys(), ...listed.keys()])) {
     const entry = entryAfterFile(before.get(id) ?? { id }, listed.get(id) ?? { id }, file.revoked.get(id));
-    // A listed object moves to the end, so that it is the last to be forgotten later.
+    // Move the entries of listed objects to the end, so that they are evicted last.
     if (entry.grants !== undefined) after.delete(id);
     after.set(id, file.usersWithListedPassword.has(id) ? releasePasswords(entry) : entry);
   }
@@ -50,8 +50,8 @@ function unlistedPasswords(before: Baseline, { listed, usersInCluster }: Applied
 }
 
 /**
- * An existing issuer keeps its entry when the file drops it. Otherwise, its rules would pass for restrictions from outside
- * the file when it is listed again.
+ * An existing issuer keeps its baseline entry when it is removed from the file. Otherwise, if the file listed the issuer
+ * again, its rules would be mistaken for restrictions added outside the file.
  */
 function unlistedIssuers(
   before: Baseline,
@@ -67,9 +67,9 @@ function unlistedIssuers(
 }
 
 /**
- * A revert may grant again only what the file itself has taken away. So a grant stays known until the file revokes it, and
- * one that was already missing from the cluster stays known after the file drops it. The existence of an object is never
- * revoked. A setting or password that the file replaces always becomes a former value.
+ * Returns an object's new baseline entry. Reverting the file may restore only the grants that the file itself revoked, so only
+ * those move to `former`. A grant that was removed outside the file stays known, and so does the object's existence. A setting
+ * or password that the file replaces always moves to `former`.
  */
 function entryAfterFile(
   before: BaselineEntry,
@@ -111,7 +111,7 @@ function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry
   });
 }
 
-/** Sets the given lists, without the values that the entry itself lists. A list that is then empty is not set. */
+/** Returns `entry` with the given history lists, excluding the entry's current values. Lists that become empty are skipped. */
 export function withHistory(
   entry: BaselineEntry,
   history: Partial<Record<"former" | "applied", readonly string[]>>,

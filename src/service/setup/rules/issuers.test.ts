@@ -10,7 +10,7 @@ const storedWith = (change: object) => create(IssuerSchema, { ...previous, ...ch
 
 test.each([
   ["the name takes precedence", [{ name: "old" }, { audience: "other" }], "corp"],
-  ["the same tokens mean a rename", [{ name: "old" }], "old"],
+  ["the same URL and audience mean a rename", [{ name: "old" }], "old"],
   ["the same URL is not enough", [{ name: "old", audience: "other" }], undefined],
 ])("finding an issuer: %s", (_, cluster, name) => {
   expect<unknown>(findIssuer(previous, cluster.map(storedWith))?.name).toBe(name);
@@ -32,7 +32,7 @@ test.each([
   ["stays after an unrelated edit", { clientId: "outside" }, { caFile: "/ca" }, "clientId"],
   ["yields to an edit of its value", { clientId: "outside" }, { clientId: "edit" }, ""],
   ["yields to an edit of its group", { clientId: "outside" }, { clientSecretFile: "/secret" }, ""],
-  ["is never the scopes", { scopes: ["email"] }, {}, ""],
+  ["is not kept if it is the scope list", { scopes: ["email"] }, {}, ""],
 ])("a replaced setting %s", (_, outside, edit, kept) => {
   expect(replacedSettings({ ...previous, ...edit }, storedWith(outside), knownValues(entry)).join()).toBe(
     kept,

@@ -1,4 +1,4 @@
-/** Decides which issuer an entry of the file stands for, and which settings it has after `--apply-file`. */
+/** Matches an issuer in the file to one in the cluster, and decides which settings it has after `--apply-file`. */
 import type { Issuer as StoredIssuer } from "../../../proto/gen/keelson/command_pb";
 import { acceptSameTokens, type Wanted as ListedIssuer } from "../sections/issuers";
 import { type Baseline, objectIdOf, settingValueOf, valueIdOf } from "./baseline";
@@ -29,7 +29,7 @@ export function rulesOf({ rules }: ListedIssuer): Rule[] {
   );
 }
 
-/** The name identifies an issuer. If no issuer has it, the file renames the one with the same URL and audience. */
+/** Finds the cluster's issuer by name, or else by URL and audience. In the second case, the file renames the issuer. */
 export function findIssuer(
   listed: ListedIssuer,
   inCluster: readonly StoredIssuer[],
@@ -41,8 +41,8 @@ export function findIssuer(
 }
 
 /**
- * A new name must not bring a deleted issuer back. So a missing issuer also counts as known, and stays deleted, if the
- * baseline has one with the same URL and audience that the cluster lacks.
+ * Whether the issuer is missing from the cluster, and the baseline has a deleted issuer with the same URL and audience. This
+ * prevents the file from recreating a deleted issuer under a new name.
  */
 export function wasDeletedUnderAnyName(
   listed: ListedIssuer,
@@ -58,8 +58,8 @@ export function wasDeletedUnderAnyName(
 }
 
 /**
- * Returns the settings that were replaced outside the file: the file's value was set once, but the cluster has another one.
- * Like a password, such a setting keeps its value in the cluster until the file's own value for its group changes.
+ * Returns the settings that were changed outside the file: the baseline knows the file's value, but the cluster's differs. The
+ * cluster keeps its value until the file changes a setting in the same group (`settingGroups`).
  */
 export function replacedSettings(
   listed: ListedIssuer,

@@ -37,7 +37,7 @@ test.each([
 test.each([
   ["a new password is not outdated", false, false, false],
   ["a dropped password is outdated", true, false, true],
-  ["a password that came back is not outdated", true, true, false],
+  ["a password that was set again is not outdated", true, true, false],
 ])("%s", (_, matchesDropped, matchesKnown, expected) => {
   expect(isDroppedPassword({ matchesDropped, matchesKnown })).toBe(expected);
 });

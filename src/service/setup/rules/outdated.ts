@@ -1,8 +1,8 @@
 /**
- * The signs that a file would undo a later version. Any one of them makes the file outdated. Such a file may as well be a
- * deliberate revert, so `versions.ts` relies on them only if no member can show which version an edit started from.
+ * Checks whether a file would undo a later version. The file is outdated if any check matches. A deliberate revert also
+ * matches, so `versions.ts` uses the result only if no member has the version in effect.
  *
- * The caller stops at the first sign, because the later ones are expensive. Without a baseline, it checks only the first.
+ * The caller stops at the first match, because the later checks are expensive. Without a baseline, it runs only check 1.
  */
 import { recipientsChecksum } from "../../../state/backup-records";
 import type { BaselineEntry } from "../../../state/setup";
@@ -10,12 +10,15 @@ import type { Setup } from "../setup";
 import { type Baseline, valuesOf } from "./baseline";
 import { matchOf, type Rule } from "./grant-kinds";
 
-/** Sign 1: the backup recipients are those of an earlier version. `checksums` has each version's list, the latest first. */
+/**
+ * Check 1: the file lists the backup recipients of an earlier version. `checksums` identifies the recipient lists of the
+ * recorded versions, newest first.
+ */
 export function listsEarlierRecipients(recipients: readonly string[], checksums: readonly number[]): boolean {
   return checksums.indexOf(recipientsChecksum(...recipients)) > 0;
 }
 
-/** Sign 2: even after the merge, the file would disable authentication. */
+/** Check 2: even after the merge, the file would disable authentication. */
 export function disablesAuthentication(merged: Setup, isEnabled: boolean): boolean {
   return merged.authentication === false && isEnabled;
 }
@@ -25,7 +28,7 @@ export function droppedValues(entry: BaselineEntry | undefined): Set<string> {
   return new Set(entry?.former).difference(new Set(entry?.applied));
 }
 
-/** Sign 3: the file lists a grant or a setting that a later version has dropped. */
+/** Check 3: the file lists a grant or a setting that a later version has dropped. */
 export function listsDroppedValue(listed: Baseline, baseline: Baseline): boolean {
   return listed
     .values()
@@ -38,7 +41,10 @@ export interface PasswordMatches {
   readonly matchesKnown: boolean;
 }
 
-/** Sign 4: the file lists a password that a later version has dropped. A password that came back has a second, known hash. */
+/**
+ * Check 4: the file lists a password that a later version has dropped. A password that was dropped and then set again also
+ * matches a known hash, and is not outdated.
+ */
 export function isDroppedPassword({ matchesDropped, matchesKnown }: PasswordMatches): boolean {
   return matchesDropped && !matchesKnown;
 }
@@ -50,8 +56,8 @@ export interface Demotion {
 }
 
 /**
- * Sign 5: even after the merge, the file would lift a restriction (`precedence.ts`). That is so if `restrictedBy` holds for
- * one of the issuer's demoted rules and a rule that overtakes it. A rule that the file drops counts as the lowest.
+ * Check 5: even after the merge, the file would lift a restriction (`precedence.ts`). Yields each rule that the file removes
+ * or moves down, with the lower rules that would then take precedence. The caller tests each pair with `restrictedBy`.
  */
 export function* demotedRules(inCluster: readonly Rule[], merged: readonly Rule[]): Generator<Demotion> {
   const positions = new Map(merged.map((rule, position) => [matchOf(rule), position]));

@@ -1,13 +1,13 @@
 /**
  * Decides the order of an issuer's rules, after `grants.ts` has merged them in the order of the file.
  *
- * The first rule that matches a token decides. So an operator can remove access without removing a rule, by adding or moving
- * a narrower rule above a wider one. Such a restriction survives an edit of the file, even if the file does not list the
- * narrower rule. Any other change of the order is undone.
+ * A token is mapped by the first matching rule. An operator can therefore reduce access by adding or moving a narrower rule
+ * above a wider one. This is called a restriction. It survives an edit of the file, even if the file does not list the
+ * narrower rule. Any other reordering outside the file is undone.
  *
- * The caller takes the cluster's rules from top to bottom. For each, it calls `overtakenBy` and then `keepRestriction`.
- * The steps are separate, so that it can yield to the event loop before the expensive one. It skips an issuer that the
- * baseline does not know.
+ * The caller calls `overtakenBy` and then `keepRestriction` for each of the cluster's rules, from top to bottom. They are
+ * separate functions so that the caller can yield to the event loop before the expensive second one. The caller skips issuers
+ * that are not in the baseline.
  */
 import { type Access, isStrictlyNarrower } from "./access";
 import { matchOf, type Rule } from "./grant-kinds";
@@ -38,13 +38,16 @@ export function describeClusterRules(
   }));
 }
 
-/** Returns the rules that `upper` was put above outside the file. Returns none if the edit decides on `upper`. */
+/**
+ * Returns the rules that `upper` has overtaken: those that are below it because of a change outside the file. Returns an empty
+ * list if the edited file adds, changes or removes `upper`.
+ */
 export function overtakenBy(upper: ClusterRule, below: readonly ClusterRule[]): ClusterRule[] {
   if (isDecidedByEdit(upper)) return [];
   return below.filter((lower) => !wasListedAbove(upper, lower));
 }
 
-/** An edit that adds, changes or drops the rule for some tokens is deliberate, so it also decides the rule's position. */
+/** Whether the edited file adds, changes or removes this rule. If so, the file also determines the rule's position. */
 function isDecidedByEdit({ rule, previousPosition, merged }: ClusterRule): boolean {
   if (previousPosition === undefined) {
     const isAddedByEdit = merged !== undefined && merged !== rule;
@@ -63,13 +66,13 @@ function wasListedAbove(upper: ClusterRule, lower: ClusterRule): boolean {
 export interface KeptRestriction {
   /** The issuer's rules, with the restriction in place. */
   readonly rules: Rule[];
-  /** The first rule that would otherwise have given the access back. */
+  /** The first rule that would otherwise have restored the access. */
   readonly restricted: Rule;
 }
 
 /**
- * If `rules` would give an overtaken rule with wider access precedence over `upper` again, puts `upper` above all rules
- * that it has overtaken. Returns undefined if `rules` can stay as they are.
+ * Places `upper` above all `overtaken` rules if one of them grants wider access and would take precedence in `rules`. Returns
+ * undefined if no change is needed.
  */
 export function keepRestriction(
   rules: readonly Rule[],

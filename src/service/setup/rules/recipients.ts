@@ -11,7 +11,7 @@ export interface RecipientFacts {
   readonly removedChecksums: readonly number[];
 }
 
-/** The file's list counts as a whole or not at all. */
+/** The file's recipient list is either applied in full or ignored. */
 export type RecipientAction = "unchanged" | "take-from-file" | "keep-current";
 
 export function chooseRecipients({

@@ -1,15 +1,15 @@
 /**
  * Decides when a starting member serves clients, and what it does with its setup file while it runs.
  *
- * A member applies only the file that it read at its start, and retries until that file is settled: applied, skipped, or left
- * waiting (`versions.ts`). Then it serves clients. It never applies a later edit, but only compares that with the cluster.
- * If the cluster matches such an edit, the file from the start counts as settled too.
+ * A member applies only the file that it read at startup. It retries until that file is "settled", which means that one of the
+ * actions in `versions.ts` (`apply`, `skip` or `wait`) has completed. Then it serves clients. The member never applies later
+ * edits; it only compares them with the cluster. If the cluster matches an edit, the startup file is also considered settled.
  */
 import { issuerScopesLevel, setupLevel } from "../../../base/feature-level";
 import { issuersLevel } from "../sections/issuers";
 import type { Setup } from "../setup";
 
-/** Returns what all members must support before the file can be applied. */
+/** Returns the minimum feature level and release that all members need before the file can be applied. */
 export function requiredSupport({ issuers = [] }: Setup): {
   readonly level: number;
   readonly release: string;
@@ -21,7 +21,7 @@ export function requiredSupport({ issuers = [] }: Setup): {
 
 export interface StartFacts {
   readonly isSettled: boolean;
-  /** The file from the start requires authentication, and that is disabled. */
+  /** The file read at startup requires authentication, but authentication is disabled. */
   readonly lacksAuthentication: boolean;
   /** A member is known to lack the {@link requiredSupport}. */
   readonly hasOlderMember: boolean;
@@ -39,26 +39,32 @@ export interface WaitFacts extends StartFacts {
   readonly hasWaitedInVain: boolean;
 }
 
-/** A member that may serve early still waits for an attempt that can succeed, so that clients find the file applied. */
+/**
+ * Whether the member serves clients before the file is settled. Even when that is allowed, it waits unless an attempt has
+ * failed or there is no leader, so that the file is normally applied before the first request.
+ */
 export function servesEarly(facts: WaitFacts): boolean {
   return mayServeEarly(facts) && (facts.hasWaitedInVain || !facts.hasLeader);
 }
 
 export interface AttemptFacts extends StartFacts {
-  /** The last attempt rejected the content of the file from the start, and the file on disk has been edited. */
+  /** The last attempt rejected the startup file as invalid, and the file on disk has since been edited. */
   readonly isRejectedAndEdited: boolean;
 }
 
-/** Whether the member tries to apply the file from its start. */
+/** Whether the member tries to apply the file that it read at startup. */
 export function attemptsFile(facts: AttemptFacts): boolean {
   if (facts.isSettled) return false;
   // The member cannot serve until authentication is enabled, so it never gives up.
   if (!mayServeEarly(facts)) return true;
-  // A late success of the rejected file would overwrite the corrected setup.
+  // Stop retrying a rejected file once it is edited, because a successful retry would overwrite the corrected setup.
   return !facts.isRejectedAndEdited;
 }
 
-/** Clients that wait for authentication must not be admitted because of an edit that does not ask for it. */
+/**
+ * Whether the member may compare an edited file with the cluster. A match lets the member serve clients, which must not happen
+ * while it is still waiting to enable the authentication that its startup file requires.
+ */
 export function mayCompare(facts: StartFacts): boolean {
   return facts.isSettled || mayServeEarly(facts);
 }

@@ -1,4 +1,4 @@
-/** A short notation for the rules of issuers in tables of tests. */
+/** A short notation for issuer rules in table-driven tests. */
 import { permissionOf } from "../sections/roles";
 import type { Access } from "./access";
 import type { Rule } from "./grant-kinds";

@@ -17,7 +17,7 @@ test.each([
   // file, facts, action at the start, action of a comparison
   ["the version in effect", { isInEffect: true }, "skip", "skip"],
   [
-    "that version in an open cluster",
+    "the version in effect while required authentication is disabled",
     { isInEffect: true, isUnchanged: true, lacksAuthentication: true },
     "apply",
     "apply",

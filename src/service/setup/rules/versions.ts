@@ -1,9 +1,9 @@
 /**
  * Decides whether a member's setup file replaces the version in effect, which is the one that was applied last.
  *
- * Each member has its own copy of the file. The copies have no order, and an outdated copy has the same bytes as a deliberate
- * revert. So the cluster records each member's version, and a file counts as a whole or not at all. Merging parts of several
- * versions could leave a state that nobody wrote.
+ * Each member has its own copy of the file. The copies have no version numbers, and an outdated copy is indistinguishable from
+ * a deliberate revert. The cluster therefore records each member's version, and accepts or ignores a file as a whole. Merging
+ * parts of several versions could produce a state that matches none of them.
  */
 
 export interface FileFacts {
@@ -16,11 +16,11 @@ export interface FileFacts {
   readonly isUnchanged: boolean;
   /** The names of the current members that have the version in effect. */
   readonly upToDateMembers: readonly string[];
-  /** This member is one of them: its previous file is the version in effect. */
+  /** This member's previous file is the version in effect. */
   readonly wasUpToDate: boolean;
   /** The file would undo a later one (`outdated.ts`). This is only examined if no member is up to date. */
   readonly isOutdated: boolean;
-  /** The file requires authentication, and that is disabled. */
+  /** The file requires authentication, but authentication is disabled. */
   readonly lacksAuthentication: boolean;
 }
 
@@ -29,19 +29,19 @@ export interface FileFacts {
  * - `skip`: the file has been applied before. It is only recorded as this member's.
  * - `wait`: the member is behind. The file is neither applied nor recorded.
  *
- * A file that is skipped or waits still enables the authentication that it requires, and creates root if necessary.
+ * With `skip` and `wait`, the member still enables authentication if the file requires it, and creates root if necessary.
  */
 export type FileAction = "apply" | "skip" | "wait";
 
-/** Decides what a member does with the file that it has read at its start. */
+/** Decides what a member does with the file that it read at startup. */
 export function chooseAction(facts: FileFacts): FileAction {
-  // A restart undoes nothing that was changed outside the file, unless that has left the cluster open.
+  // A restart preserves changes made outside the file, unless they disabled authentication that the file requires.
   if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
   // A restart without an edit applies nothing, even if the last member with the version in effect has been removed.
   if (facts.isUnchanged) return "skip";
-  // Fast-forward only: an edit counts if it was made to the version in effect.
+  // Fast-forward only: an edit is applied only if it was made to the version in effect.
   if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
-  // No member has the version in effect, so no edit can be a fast-forward. Only the file's content can show its age.
+  // No member has the version in effect, so a fast-forward is impossible. Check the file's content instead.
   return facts.isOutdated ? "wait" : "apply";
 }
 
@@ -51,26 +51,26 @@ export interface ComparedFile extends FileFacts {
   readonly isOrphaned: boolean;
 }
 
-/** Returns the action that a comparison plans. The plan is written only if {@link judgeComparison} says so. */
+/** Returns the action to plan when comparing a file with the cluster. {@link judgeComparison} decides whether to commit it. */
 export function chooseTrialAction(file: ComparedFile): "apply" | "skip" {
   if (mayReplaceOrphan(file)) return "apply";
   const action = chooseAction(file);
-  // The plan of a file that has to wait shows what is pending.
+  // Plan `wait` as `apply`, so that the plan lists the pending changes.
   return action === "wait" ? "apply" : action;
 }
 
 /**
- * A version that no member has must not stay in effect once the cluster matches another file, even an unchanged one.
- * Otherwise, a later rollout of that version would be skipped.
+ * Whether an unchanged file may replace an orphaned version, provided that the cluster matches the file. If the orphaned
+ * version stayed in effect, members would skip it when it is rolled out again.
  */
 function mayReplaceOrphan(file: ComparedFile): boolean {
   return file.isOrphaned && file.isUnchanged && !file.isInEffect;
 }
 
 export interface TrialFacts {
-  /** The plan changes more than the records about the file. */
+  /** The plan changes the cluster's configuration, not only the records that track the file. */
   readonly hasChanges: boolean;
-  /** A password comes from an environment variable that only the next process will have. */
+  /** A password comes from an environment variable that the member cannot read until it restarts. */
   readonly hasUnreadPassword: boolean;
 }
 
@@ -83,11 +83,11 @@ export interface TrialFacts {
 export type ComparisonOutcome =
   "record" | "record-if-complete" | "not-in-effect" | "changes-pending" | "password-not-read";
 
-/** A running member records a file only if the cluster matches it, because another member or `keelson apply` came first. */
+/** A running member records a file only if the cluster already matches it, for example after `keelson apply`. */
 export function judgeComparison(file: ComparedFile, trial: TrialFacts): ComparisonOutcome {
   // A restart would skip an unchanged file, so its differences from an orphaned version are not pending.
   if (trial.hasChanges) return mayReplaceOrphan(file) ? "not-in-effect" : "changes-pending";
-  // An outdated password may come from the environment of this process, so it must not become the baseline.
+  // This process's environment may hold an outdated password, which must not be recorded in the baseline.
   if (trial.hasUnreadPassword) return "password-not-read";
   // An old copy that lacks a newer user has an empty plan too, because the flag deletes no users. If that copy took effect,
   // the status would advise deleting the user.

@@ -100,7 +100,7 @@ function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>)
   plan.record(backupScheduleKind, scheduleName, stored);
 }
 
-/** Plans the section for `--apply-file`. Returns true if other recipients than the file's are kept. */
+/** Plans the section for `--apply-file`. Returns true if the cluster keeps recipients that differ from the file's. */
 export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boolean {
   if (recipients === undefined) {
     planBackup(rest, plan);

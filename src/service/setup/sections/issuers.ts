@@ -113,7 +113,7 @@ type ClientFields = Partial<Record<"clientId" | "clientSecretFile" | "clientSecr
 
 /** Checks the settings with which the console signs in at the issuer. */
 function checkClient({ clientId, clientSecretFile, clientSecretEnv, scopes }: ClientFields): void {
-  // Otherwise, anyone who may apply a setup could have the members send any of their variables to a server.
+  // Without the required prefix, anyone who may apply a setup could make members send any environment variable to a server.
   if (clientSecretEnv && !/^OIDC_\w+$/.test(clientSecretEnv.text()))
     clientSecretEnv.refuse('expected the name of an environment variable that begins with "OIDC_"');
   if (clientSecretFile && clientSecretEnv)
