@@ -35,7 +35,7 @@ export class AuthCopier {
     this.#expectedAuthRevision = options.checkedAuthRevision;
   }
 
-  /** The source's users and roles as the target has them. */
+  /** The source's users and roles that were last copied to the target. */
   get copied(): AuthContents | undefined {
     return this.#copied;
   }
@@ -67,7 +67,9 @@ export class AuthCopier {
     }
   }
 
-  /** Whether the source's access control differs from the copy. A source that had no authentication had none to bypass. */
+  /**
+   * Whether the source's access control changed since it was copied. Always false if authentication was disabled then.
+   */
   async hasSourceChanged(): Promise<boolean> {
     const copied = this.#copied;
     if (!copied?.enabled || (await hasSameAuth(this.source, copied))) return false;
@@ -78,7 +80,7 @@ export class AuthCopier {
   async #plan(facts: AuthFacts): Promise<AuthPlan> {
     const decision = planAuth(facts);
     if (decision.kind !== "need") return decision;
-    assert(facts[decision.fact] === undefined, "the rules ask for each fact once");
+    assert(facts[decision.fact] === undefined, "a rule requested a fact that was already read");
     return this.#plan({ ...facts, ...(await this.#read(decision.fact)) });
   }
 

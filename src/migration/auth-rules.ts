@@ -21,26 +21,29 @@ export interface TargetAuthFacts {
 
 export interface AuthFacts extends Partial<TargetAuthFacts> {
   readonly source: AuthContents;
-  /** The source's users and roles as the target has them. Undefined until the first decision of this run. */
+  /** The source's users and roles that were last copied to the target. Undefined until the first decision of this run. */
   readonly copied: AuthContents | undefined;
   /** The source is a frozen etcd 3.4 or 3.5, on which any client can change users and roles. */
   readonly isSourceUnguarded: boolean;
   /** This run has a login or a certificate for the target. */
   readonly hasCredentials: boolean;
-  /** The target's auth revision at the checks or after this run's last copy. A first migration starts without one. */
+  /**
+   * The target's auth revision before the checks, or after this run last copied users. Initially undefined in a first
+   * migration.
+   */
   readonly expectedAuthRevision: number | undefined;
   /** The codes that the user has passed with `--discard`. */
   readonly discards: readonly string[] | undefined;
 }
 
 export type AuthPlan =
-  /** Nothing is written, and the next decision gets `copied`. With a `refusal`, the run fails. */
+  /** Nothing is written. The caller passes `copied` to the next decision, or fails the run if `refusal` is set. */
   | {
       readonly kind: "keep";
       readonly copied: AuthContents | undefined;
       readonly refusal?: string | undefined;
     }
-  /** The source's users and roles replace the target's. The root of `keepsRootOf` stays, also in later copies. */
+  /** Replaces the target's users and roles. The root user in `keepsRootOf` is preserved, now and in later copies. */
   | { readonly kind: "replace"; readonly keepsRootOf: AuthContents | undefined };
 
 /** After "need", the caller reads that fact and asks again. */
@@ -53,7 +56,10 @@ export function planAuth(facts: AuthFacts): AuthDecision {
   return distrustUnguardedSource(facts) ?? skipUnchanged(facts) ?? skipEqualEtcd34(facts) ?? replace(facts);
 }
 
-/** The target keeps what it got before the freeze, possibly from an earlier run. The user must confirm any difference. */
+/**
+ * The target keeps the users and roles copied before the freeze, possibly by an earlier run. If the source's differ,
+ * the operator must confirm with `--discard`.
+ */
 function distrustUnguardedSource(facts: AuthFacts): AuthDecision | undefined {
   if (!facts.isSourceUnguarded) return undefined;
   // No source has auth revision 0, so the next copy compares again.
@@ -67,7 +73,10 @@ function skipUnchanged({ source, copied }: AuthFacts): AuthDecision | undefined 
   return Bun.deepEquals(source, copied) ? { kind: "keep", copied } : undefined;
 }
 
-/** etcd 3.4 cannot import users, but in a migration back it may still have the same ones. Otherwise, the write fails. */
+/**
+ * etcd 3.4 cannot import users. Skip the copy if it already has the same ones, as it may when migrating back to the
+ * original cluster.
+ */
 function skipEqualEtcd34({ targetStatus, target, source }: AuthFacts): AuthDecision | undefined {
   if (targetStatus === undefined) return need("targetStatus");
   if (targetStatus !== "etcd 3.4") return undefined;
@@ -76,8 +85,8 @@ function skipEqualEtcd34({ targetStatus, target, source }: AuthFacts): AuthDecis
 }
 
 function replace(facts: AuthFacts): AuthDecision {
-  // A source without authentication must not turn off the target's own (`kept-auth.ts`). After the first copy, the
-  // target's setting may stem from the source.
+  // Authentication stays enabled on the target even if the source has it disabled (`kept-auth.ts`). This is decided at
+  // the first copy, because later the target's setting may have come from the source.
   const hasOwnAuthentication = facts.copied === undefined && facts.targetStatus === "enabled";
   const keepsRoot = hasOwnAuthentication && !facts.source.enabled;
   if (keepsRoot && facts.target === undefined) return need("target");
@@ -90,7 +99,7 @@ function refuseLockOut({ source, hasCredentials, copied }: AuthFacts): AuthDecis
   return source.enabled && !hasCredentials ? { kind: "keep", copied, refusal: missingLogin } : undefined;
 }
 
-/** Any other auth revision means that a client has changed the target's users or roles. A copy would undo that. */
+/** An unexpected auth revision means that a client has changed the target's users or roles. A copy would undo that. */
 function protectClientChanges({
   expectedAuthRevision,
   targetAuthRevision,

@@ -94,8 +94,8 @@ function runWouldBeLockedOut({ access }: CheckFacts): string | undefined {
 }
 
 /**
- * The users of an unguarded source are never copied, so the target must have got them from an earlier migration. If
- * only the source has authentication enabled, the target would serve the keys without it.
+ * Users are never copied from a frozen etcd 3.4 or 3.5, so an earlier run must have copied them. Also refuses if only
+ * the source has authentication enabled, because the target would expose the keys.
  */
 function noTrustedUsers({ access, earlier }: CheckFacts): string | undefined {
   if (!access?.isSourceUnguarded) return undefined;
@@ -107,20 +107,23 @@ function dropsAuthentication(access: AccessFacts): boolean {
   return access.source.enabled && !targetAuthOf(access).enabled;
 }
 
-/** A put must fit into one request. An import splits its records, so there the preview only warns. */
+/** A put must fit into one request. An import can split large records, so it only gets a warning in the preview. */
 function keyCannotBeWritten({ oversizedKey, takesRecords }: CheckFacts): string | undefined {
   if (oversizedKey === undefined || takesRecords) return undefined;
   return `--to: ${requestLimitText(oversizedKey)}`;
 }
 
-/** Each loss needs its own code. `--overwrite` and `--reset-target` confirm none, because a script would repeat them. */
+/**
+ * Each data loss needs its own `--discard` code. `--overwrite` and `--reset-target` are not enough, because a script
+ * passes them on every run.
+ */
 function unconfirmedLoss(facts: CheckFacts): string | undefined {
   return lossesOf(facts)
     .map((loss) => refusalOf(loss, facts.discards))
     .find((refusal) => refusal !== undefined);
 }
 
-/** Only a resumed or repeated migration starts with losses: clients may have changed either cluster since the earlier run. */
+/** Lists the changes that clients may have made since an earlier run, and that this run would discard. */
 function lossesOf({ earlier, access }: CheckFacts): Loss[] {
   if (earlier === undefined) return [];
   return [lossOnTarget(earlier, access), lossOnSource(access)].filter((loss) => loss !== undefined);
@@ -140,13 +143,13 @@ function accessLostOnTarget(earlier: EarlierFacts, access: AccessFacts | undefin
   return replacesUsers && !isAsMigrated ? accessChanges(targetAuthOf(access), access.source) : [];
 }
 
-/** With an unguarded source the target keeps its users and roles, so the source's changes are the ones that are lost. */
+/** Users and roles are not copied from a frozen etcd 3.4 or 3.5, so changes to them on the source are lost. */
 function lossOnSource(access: AccessFacts | undefined): Loss | undefined {
   return access?.isSourceUnguarded ? frozenAccessLoss(targetAuthOf(access), access.source) : undefined;
 }
 
 function targetAuthOf({ target }: AccessFacts): AuthContents {
-  assert(target !== undefined, "the target's users are known, except before a first import");
+  assert(target !== undefined, "the target's users and roles were not read");
   return target;
 }
 
@@ -154,7 +157,7 @@ function requestLimitText({ name, bytes }: KeySize): string {
   return `the largest key, ${name} (${countOf(bytes)} bytes with its value), exceeds the target's --max-request-bytes, so clients cannot write it there; set that flag as on the source`;
 }
 
-/** What these rules add to the preview, whether or not they refuse. It lists confirmed losses too. */
+/** Returns findings for the preview, even if the migration is refused. Includes losses that are already confirmed. */
 export function findingsOf(facts: CheckFacts): Report {
   const losses = lossesOf(facts).map(({ text, code }) => `${text} (--discard ${code})`);
   return {

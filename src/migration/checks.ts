@@ -118,7 +118,7 @@ async function generationsOfTarget(
   return own.generations();
 }
 
-/** Whether this run is still root on the target once that has the source's users. */
+/** Whether this run can still log in to the target with the root role after the source's users are copied. */
 async function canLogIn(store: Store, { users }: AuthContents): Promise<boolean> {
   if (store.logins.length === 0) return store.hasCredentials;
   for (const { name, password } of store.logins) {

@@ -97,7 +97,7 @@ async function gatherFacts(source: Store, store: Store, options: TargetOptions):
 async function planWith(source: Store, store: Store, facts: TargetFacts): Promise<TargetPlan> {
   const decision = planTarget(facts);
   if (decision.kind !== "need") return decision;
-  assert(facts[decision.fact] === undefined, "the rules ask for each fact once");
+  assert(facts[decision.fact] === undefined, "a rule requested a fact that was already read");
   const added = await readFact(source, store, facts.revision, decision.fact);
   return planWith(source, store, { ...facts, ...added });
 }
@@ -163,7 +163,7 @@ async function openTarget(
     case "write":
       return new EtcdTarget(store, source, sourceId, plan.commonRevision, display).open(revision);
     case "reset":
-      assert(save !== undefined, "a target is reset only on request");
+      assert(save !== undefined, "a reset requires --reset-target");
       return resetTarget(store, sourceId, saveAsChecked(save, facts), display, limits);
     case "refuse":
     case "fail":
@@ -171,7 +171,10 @@ async function openTarget(
   }
 }
 
-/** A reset after an earlier migration is a confirmed loss, and the confirmation covers no later write. */
+/**
+ * After an earlier migration, `--discard` confirms a reset at one revision only. Fails the save if the revision has
+ * changed.
+ */
 function saveAsChecked(save: SaveTarget, facts: TargetFacts): SaveTarget {
   if (earlierMigrationOf(facts) === undefined) return save;
   return (revision) =>

@@ -1,5 +1,6 @@
 /**
- * Decides when a migration cuts over, and whether a failed one unfreezes the source. `live-migration.ts` acts.
+ * Decides when a migration cuts over, and whether a failed one unfreezes the source. `live-migration.ts`
+ * carries out the decisions.
  *
  * A migration follows the source in rounds. A round reads the source's revision and applies the writes up to it. The
  * cut-over compares both clusters for the last time. Clients cannot write meanwhile, so it must be short: either they
@@ -8,7 +9,7 @@
 
 /** Without --freeze-source, the cut-over waits until the source has had no writes for this long. */
 const quietMs = 2_000;
-/** After a longer round, too many new writes may be waiting for a cut-over to be short. */
+/** If a round takes longer than this, the backlog of writes may be too large for a short cut-over. */
 const roundMsMax = 2_000;
 /** The source is frozen once a rehearsal of the cut-over takes less than this, or after `rehearsalsMax` of them. */
 const rehearsalMs = 500;
@@ -17,7 +18,7 @@ const rehearsalsMax = 4;
 export interface RoundFacts {
   readonly startedAtMs: number;
   readonly endedAtMs: number;
-  /** The bulk, which is the data that was copied before following began, has been compared with the source's. */
+  /** The initial copy of the data (the bulk) has been compared with the source. */
   readonly hasCompared: boolean;
   readonly isFrozen: boolean;
 }
@@ -25,8 +26,8 @@ export interface RoundFacts {
 /** What must be done before the target counts as caught up. If there is nothing, {@link nextStep} decides. */
 export function remainingPreparation(facts: RoundFacts): "anotherRound" | "compareBulk" | undefined {
   if (facts.endedAtMs > facts.startedAtMs + roundMsMax) return "anotherRound";
-  // The bulk is compared before the operator is asked to stop the writers. Those of a frozen source are already
-  // waiting, so its comparison is left to the cut-over.
+  // Compare the initial copy before the operator is asked to stop the clients. If the source is frozen, clients are
+  // already blocked, so compare only at the cut-over.
   if (!facts.hasCompared && !facts.isFrozen) return "compareBulk";
   return undefined;
 }
@@ -34,7 +35,7 @@ export function remainingPreparation(facts: RoundFacts): "anotherRound" | "compa
 /** A rehearsal does the work of the cut-over while the source still accepts writes, so that little of it is left. */
 export interface Rehearsal {
   readonly durationMs: number;
-  /** False if the source had moved on and could not hash the target's revision. */
+  /** False if the source had advanced and could not hash the target's revision. */
   readonly hasCompared: boolean;
 }
 

@@ -1,4 +1,4 @@
-/** A migration discards acknowledged changes only if the user confirms them, with a code that is a hash of the loss. */
+/** A migration discards acknowledged changes only if the user passes `--discard` with a hash of those changes. */
 
 export interface Loss {
   readonly text: string;

@@ -43,7 +43,7 @@ export function accessChanges(target: AuthContents, source: AuthContents): strin
 
 /**
  * A frozen etcd 3.4 or 3.5 lets any client change users and roles. An administrator's change just before the freeze cannot
- * be told from such a change, so neither is copied.
+ * be distinguished from such a change, so neither is copied.
  */
 export function frozenAccessLoss(copied: AuthContents, source: AuthContents): Loss | undefined {
   const changes = accessChanges(copied, source);

@@ -107,13 +107,14 @@ export class LiveMigration {
     if (mayUnfreeze({ ...facts, isSuperseded: superseded !== undefined })) {
       using deadline = timeout(source.clock, callTimeoutMs);
       source.signal = deadline.signal;
-      // If this fails, the error below reports that the source is still frozen.
+      // A failure to unfreeze must not hide the original error. If the source may still be frozen, `#adviceAfter`
+      // reports that.
       await this.#unfreeze().catch(() => {});
     }
     return superseded ?? new Error(messageOf(cause) + this.#adviceAfter(cause), { cause });
   }
 
-  /** An unreachable target counts as not taken over. */
+  /** Returns an error if another run has taken over the target. Assumes no takeover if the target is unreachable. */
   async #findTakeover(cause: unknown): Promise<Superseded | undefined> {
     using deadline = timeout(this.store.clock, supersededTimeoutMs);
     this.store.signal = deadline.signal;
@@ -267,7 +268,7 @@ export class LiveMigration {
         await this.#rehearse();
         return undefined;
       case "freeze":
-        // Under a weak freeze, the source's users cannot be trusted.
+        // Copy users and roles now, because any client can change them on a frozen etcd 3.4 or 3.5.
         if (this.#hasWeakFreeze) await this.#refreshAuth();
         display.say('freezing the source: it rejects writes from now on, with the error "corrupt cluster"');
         await this.#freeze();
@@ -354,7 +355,7 @@ export class LiveMigration {
     return (await this.source.revision()) === this.target.revision ? comparison : undefined;
   }
 
-  /** A weak freeze can end while its alarm is still listed, so only a write shows whether it holds. */
+  /** etcd 3.4 and 3.5 can accept writes again while the alarm is still listed, so test them with a write. */
   #isFreezeInEffect(): Promise<boolean> {
     return this.#hasWeakFreeze ? this.source.rejectsWrites() : this.source.isFrozen();
   }

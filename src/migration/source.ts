@@ -31,7 +31,7 @@ export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 const endedTtlSeconds = 60n;
 const downloadsMax = 3;
 
-/** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may be. */
+/** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may use encryption at rest. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,

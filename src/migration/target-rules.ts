@@ -36,7 +36,7 @@ export interface CostlyFacts {
   readonly keys: number;
   readonly hasUsersBesidesRoot: boolean;
   readonly isSourceFrozen: boolean;
-  /** The target is not ahead of the source, and has its keys, as far as the source's compaction lets them be compared. */
+  /** The target is not ahead of the source, and their keys match, except where compaction prevents a comparison. */
   readonly isCopyOfSource: boolean;
   /** Both clusters can read the target's revision, and have the same keys at it. */
   readonly matchesSource: boolean;
@@ -56,14 +56,14 @@ export interface TargetFacts extends Partial<CostlyFacts> {
   readonly keelson: ImportStatus | undefined;
   /** The target's leases, among them the one that marks an unfinished migration. They are not read during an import. */
   readonly leases: ReadonlySet<LeaseId>;
-  /** The leases in whose ids a migration through etcd's API has recorded its progress (`marks.ts`). */
+  /** Marker leases. A migration through etcd's API encodes its progress in their ids (`marks.ts`). */
   readonly marks: ReadonlySet<LeaseId>;
 }
 
 export type TargetPlan =
   /** The target imports the source's records after its own revision. */
   | { readonly kind: "import"; readonly summary: string }
-  /** The target is saved and emptied, and then imports. */
+  /** The target is saved and emptied, and then imports the source's records. */
   | { readonly kind: "reset"; readonly summary: string; readonly keys: number }
   /** Through etcd's API, the revisions after `commonRevision` are replayed. Without one, the current keys are copied. */
   | { readonly kind: "write"; readonly summary: string; readonly commonRevision?: Revision }
@@ -79,7 +79,7 @@ type CountedFacts = TargetFacts & Pick<CostlyFacts, "keys">;
 
 const need = (fact: keyof CostlyFacts): TargetDecision => ({ kind: "need", fact });
 
-/** These refusals precede {@link planTarget}, and no flag overrides them. */
+/** Checked before {@link planTarget}. No flag overrides these errors. */
 export function clustersRefusal(facts: {
   readonly isTargetFrozen: boolean;
   readonly isSameCluster: boolean;
@@ -155,7 +155,10 @@ function resetIfSafe(facts: CountedFacts): TargetDecision {
   };
 }
 
-/** Such a target still has its own data, and rejects writes. Only the user knows whether to delete or keep the data. */
+/**
+ * After an interrupted reset, the target still has its data and rejects writes. The user must choose to delete or keep
+ * the data.
+ */
 function refuseInterruptedReset(facts: CountedFacts): TargetDecision | undefined {
   if (!isResetting(facts.keelson)) return undefined;
   return refuse(
@@ -164,7 +167,7 @@ function refuseInterruptedReset(facts: CountedFacts): TargetDecision | undefined
   );
 }
 
-/** A Keelson cluster without a history of its own can take all of the source's. */
+/** A Keelson cluster with no history can import the source's entire history. */
 function importIntoEmptyKeelson({ keelson, revision, leases }: TargetFacts): TargetDecision | undefined {
   if (keelson === undefined || revision !== emptyRevision) return undefined;
   const revoked = leases.size > 0 ? `, but its ${plural(leases.size, "lease")} will be revoked` : "";
@@ -183,8 +186,9 @@ function continueExactCopy({ keelson, revision, matchesSource }: TargetFacts): T
 }
 
 /**
- * No client renews the leases of a restored copy, so they expire. That is not data of its own, and needs no flag. But
- * the expiries have used up revision numbers, so even Keelson cannot import.
+ * No client renews the leases of a restored copy, so they expire. The resulting deletes are not client writes, so
+ * `--overwrite` is not required. They do consume revisions, so even a Keelson target must be written through etcd's
+ * API.
  */
 function continueExpiredCopy(facts: TargetFacts): TargetDecision | undefined {
   if (mayReplaceKeys(facts)) return undefined;
@@ -198,8 +202,8 @@ function continueExpiredCopy(facts: TargetFacts): TargetDecision | undefined {
 }
 
 /**
- * Any other keys are the target's own. A used Keelson is refused even without keys, because it would silently assign
- * new revisions, whereas a new or reset one preserves them.
+ * Refuses to replace keys that may not have come from the source. A Keelson target with history is refused even if it
+ * has no keys, because only a new or reset cluster preserves the source's revisions.
  */
 function protectOwnData(facts: CountedFacts): TargetDecision | undefined {
   const isEtcdWithoutKeys = facts.keelson === undefined && facts.keys === 0;
@@ -213,12 +217,12 @@ function protectOwnData(facts: CountedFacts): TargetDecision | undefined {
 }
 
 function replaceKeys(facts: CountedFacts): TargetPlan {
-  assert(facts.keys === 0 || mayReplaceKeys(facts), "the target's keys are replaced only with consent");
+  assert(facts.keys === 0 || mayReplaceKeys(facts), "replacing keys requires --overwrite or a resumed run");
   const replaced = facts.keys > 0 ? `. Its ${plural(facts.keys, "key")} will be replaced or deleted` : "";
   return { kind: "write", summary: `the target assigns new revisions, and history is not copied${replaced}` };
 }
 
-/** A resumed migration has written the keys itself. `check-rules.ts` protects what clients have written since. */
+/** When resuming, the target's keys came from the interrupted run. `check-rules.ts` protects later client writes. */
 function mayReplaceKeys(facts: TargetFacts): boolean {
   return facts.mayOverwrite || isUnfinished(facts);
 }
@@ -234,7 +238,10 @@ function contentsOf({ keys, revision }: CountedFacts): string {
   return `the target already contains data (${plural(keys, "key")}, revision ${revision})`;
 }
 
-/** A migration that the target remembers. The new run must then account for everything that it replaces. */
+/**
+ * An earlier migration recorded on the target. A new run needs `--discard` to replace data that it cannot trace to the
+ * source.
+ */
 export interface EarlierMigration {
   readonly text: string;
   /** Changes with each write of keys to the target. */

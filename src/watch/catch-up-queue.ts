@@ -28,7 +28,7 @@ export class CatchUpQueue {
     watcher.group.synced.add(watcher);
   }
 
-  /** Stops the live events of a watcher, which must catch up from revision `next`. */
+  /** Marks a watcher as unsynced. It must catch up from revision `next`. */
   fallBehind(watcher: Watcher, next: Revision): void {
     const { stream } = watcher;
     watcher.group.synced.delete(watcher);
@@ -38,7 +38,7 @@ export class CatchUpQueue {
     if (!stream.paused) this.#markRunnable(stream);
   }
 
-  /** Lets a watcher fall behind because of the scheduler, although its client keeps up. */
+  /** Marks a watcher as unsynced because a flush reached the scheduler's limit, not because its client is slow. */
   defer(watcher: Watcher, next: Revision): void {
     watcher.stream.isDeferred = true;
     this.#deferred.add(watcher);
@@ -51,7 +51,7 @@ export class CatchUpQueue {
       ?.stream;
   }
 
-  /** Takes a watcher that has ended out of both states. */
+  /** Removes a canceled watcher from the synced and unsynced sets. */
   forget(watcher: Watcher): void {
     this.#leaveUnsynced(watcher);
     watcher.group.synced.delete(watcher);
@@ -63,7 +63,7 @@ export class CatchUpQueue {
     this.#runnable.delete(stream);
   }
 
-  /** Queues a stream with unsynced watchers after a pause. They go before the stream's live events (W27). */
+  /** Requeues a stream after a pause. Its unsynced watchers take priority over live events (W27). */
   resume(stream: WatchStream): void {
     stream.catchUpFirst = true;
     this.#markRunnable(stream);

@@ -1,4 +1,4 @@
-/** Decides what a request to create a watcher leads to. The numbers refer to `rules.md`; the texts are etcd's. */
+/** Validates a request to create a watcher. W2, W3 and so on are rules in `rules.md`. The error messages match etcd's. */
 import { toBinaryString } from "../base/bytes";
 import { refusals } from "../base/errors";
 import { type Revision, toCounter } from "../base/ids";
@@ -71,7 +71,7 @@ function endOf({ rangeEnd }: WatchCreateRequest): string | undefined {
   return toBinaryString(rangeEnd);
 }
 
-/** A start beyond the largest safe integer is lowered to it. The store never reaches either revision. */
+/** Clamps the start revision to the largest safe integer, which the store never reaches. */
 function startRevisionOf({ startRevision }: WatchCreateRequest): Revision {
   if (startRevision > BigInt(Number.MAX_SAFE_INTEGER)) return Number.MAX_SAFE_INTEGER;
   return toCounter(startRevision, "start revision");

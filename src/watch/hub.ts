@@ -81,7 +81,7 @@ interface WatchStats {
 /**
  * All watchers of a member. Deterministic: no clock, no timer, no socket. Times are passed as arguments.
  *
- * The hub orders the work of its parts. Above all, it flushes the pending events before any other response, so that
+ * The hub coordinates its components. It flushes the pending events before any other response, so that
  * no response overtakes them. It always does so through {@link flush}, which `TimedWatchHub` overrides.
  */
 export class WatchHub implements StreamHub {
@@ -204,7 +204,9 @@ export class WatchHub implements StreamHub {
     if (this.#live.isFull) this.flush();
   }
 
-  /** Lets the watchers of a revision fall behind, after they have been sent the earlier revisions. */
+  /**
+   * Flushes earlier revisions, then marks this revision's watchers as unsynced, so that they receive it by catching up.
+   */
   #deliverLater(entry: RevisionEvents): void {
     const { revision, changes } = entry;
     this.flush();

@@ -74,7 +74,7 @@ export class LiveDelivery {
     return false;
   }
 
-  /** Keeps the next flush from deferring the pending events, because history may have lost them. */
+  /** Prevents the next flush from deferring the pending events, which may no longer be in the stored history. */
   forbidDeferringPending(): void {
     this.#mayDefer = !this.hasUnflushed;
   }
@@ -137,7 +137,7 @@ export class LiveDelivery {
     this.#pendingEvents = this.#pendingBytes = 0;
   }
 
-  /** Lets the group's watchers fall behind instead of sending them `pending`. */
+  /** Marks the group's watchers as unsynced instead of sending them `pending`. */
   #deferGroup(group: Group, pending: readonly PendingEvent[]): void {
     for (const watcher of group.synced) {
       const wanted = pending.find(({ revision }) => revision >= watcher.floor);

@@ -103,7 +103,8 @@ export class WatcherRegistry {
     this.#streams.delete(stream);
     this.#queue.suspend(stream);
     this.#progress.forgetStream(stream);
-    // A connection can take many streams with it. Once one of them has to wait, so do the others.
+    // A disconnect can close many streams at once. If removals are already queued, leave this stream to a later step
+    // too.
     const isWaiting = this.hasClosing;
     this.#closing.add(stream.watchers.values());
     if (!isWaiting) this.removeClosed();
