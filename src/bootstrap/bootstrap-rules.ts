@@ -32,7 +32,7 @@ export type FirstStart =
   | { readonly kind: "restore" }
   /** The member asks the cluster at --join to add it. */
   | { readonly kind: "add-self" }
-  /** The member takes the place that an operator has added, subject to {@link requireOneCluster} and {@link planAsAdded}. */
+  /** The member joins after an operator's `member add`. See {@link requireOneCluster} and {@link planAsAdded}. */
   | { readonly kind: "join-as-added" }
   /** The member bootstraps a new cluster, subject to {@link blockingFounders}. */
   | { readonly kind: "found" };
@@ -63,7 +63,7 @@ interface MemberFlags {
   readonly initialCluster: readonly InitialMember[];
 }
 
-/** Throws unless the answers come from exactly one cluster of Keelson. etcd has an incompatible peer protocol. */
+/** Throws unless all answers come from one Keelson cluster. etcd is rejected, because its peer protocol is incompatible. */
 export function requireOneCluster(answers: readonly PeerAnswer[], askedUrls: readonly string[]): void {
   const [answer] = answers;
   if (answer === undefined) {
@@ -83,7 +83,7 @@ export function requireOneCluster(answers: readonly PeerAnswer[], askedUrls: rea
   }
 }
 
-/** Makes the plan from the first answer that matches the flags. If none does, throws the refusal for the first answer. */
+/** Builds the join plan from the first answer that matches the flags. If none matches, throws the first answer's error. */
 export function planAsAdded(
   answers: readonly PeerAnswer[],
   self: InitialMember,
@@ -115,7 +115,7 @@ function planFrom(
   refuseDifferentMembers(initialCluster, answer, isSame);
   const own = answer.members.find(({ peerUrls }) => isSame(peerUrls, self.peerUrls))!;
   const id = hexId(own.id);
-  // A member publishes its client URLs when it starts. If it returned without its log, it would have forgotten its votes.
+  // Published client URLs show that the member has run before. Without its log, it could vote twice in one term.
   const started = answers
     .flatMap(({ members }) => members)
     .find((member) => member.id === own.id && member.clientUrls.length > 0);
@@ -163,11 +163,11 @@ function refuseDifferentMembers(
 export type SameUrls = (some: readonly string[], others: readonly string[]) => boolean;
 
 /**
- * Returns the answers for which a founder waits, or none if it may bootstrap. It waits while at least half of the initial
- * members belong to another cluster. The cause may be wrong flags, or an old cluster that is being replaced machine by
- * machine. Members that do not answer are no obstacle, because founders start at the same time.
+ * Returns the answers of peers in another cluster if those peers are at least half of the initial members. This member
+ * must then wait. The cause may be wrong flags, or an old cluster that is being replaced machine by machine. Otherwise
+ * returns an empty list. Unreachable members do not block the bootstrap, because they may still be starting.
  *
- * Throws if a member of its own cluster reports that it was removed or has run before.
+ * Throws if a peer in the same cluster reports that this member was removed or has run before.
  */
 export function blockingFounders(
   answers: readonly PeerAnswer[],

@@ -114,8 +114,8 @@ async function carryOut(
     case "refuse":
       throw new BootstrapError(start.message);
     case "restore":
-      assert(io.restore !== undefined, "a restore is chosen only with --restore-from");
-      // The token is random, because surviving members of the old cluster must not take this one for their own.
+      assert(io.restore !== undefined, "a restore requires --restore-from");
+      // A random token gives a new cluster id, so surviving members of the old cluster reject this member.
       await io.restore(foundCluster(options.name, options.initialCluster, randomUUID()));
       return undefined;
     case "resume":

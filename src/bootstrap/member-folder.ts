@@ -56,7 +56,7 @@ export function isReplacement(from: string, options: TakeOverOptions, disk: Disk
   throw conflictingDataError(from, wasTaken, options, disk);
 }
 
-/** Asks the operator to choose between etcd's data in `from` and the member's own. */
+/** Builds the error that tells the operator to choose between etcd's data in `from` and Keelson's data. */
 function conflictingDataError(from: string, wasTaken: boolean, options: TakeOverOptions, disk: Disk): Error {
   const { dataDirectory, walDirectory } = options;
   const member = resolve(from, "member");

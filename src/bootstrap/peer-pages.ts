@@ -59,7 +59,7 @@ async function askPeer(
   return undefined;
 }
 
-/** Asks one address of a peer. Returns undefined or rejects unless a cluster member answers there. */
+/** Queries one address of a peer. If no cluster member responds there, returns undefined or throws. */
 async function askAddress(
   url: string,
   init: RequestInit,

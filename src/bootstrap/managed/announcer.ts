@@ -9,7 +9,7 @@ import type { MemberWith } from "../../member/member";
 import type { NodeOptions } from "./io";
 import { announceMs, type Contacts } from "./survey";
 
-/** Former members are mostly gone for good. This is still within the time for which an empty volume listens. */
+/** Former members rarely return, so their interval is longer. It must stay below `listenMs` in `forming-rules.ts`. */
 const announceToFormerMs = 1_000;
 
 export class Announcer {
@@ -43,7 +43,7 @@ export class Announcer {
       const known = published || record?.joins.find(({ memberId }) => memberId === hexId(ID))?.name;
       return known && member.newestLevelOf(ID) === undefined ? { name: known, peerUrl: peerURLs[0]! } : [];
     });
-    // DNS gives a former member the current list.
+    // With DNS discovery (`settleMs` > 0), a former member finds the current members without an announcement.
     const isFormerDue = this.#elapsedMs % announceToFormerMs === 0 && options.settleMs === 0;
     const former = record && isFormerDue ? formerAddresses({ record, members }) : [];
     const own = members.find(({ ID }) => ID === member.id)?.peerURLs ?? options.peerUrls;

@@ -31,7 +31,7 @@ const recovering = { ...options, isRecovering: true };
 const unreachable = withC({}, { failures: new Map([[urlOf("d"), "timed out"]]) });
 const seen = { peers: options.peers, voterUrls: [urlOf("d")] };
 
-// A row also breaks the next rule, to show which of the two takes precedence.
+// Each row but the last also violates a later rule, to test which rule takes precedence.
 test.each<[string, Partial<FormingFacts>, string]>([
   [
     "another restore",
@@ -62,7 +62,7 @@ test.each<[string, Partial<FormingFacts>, string]>([
 test.each<[string, Partial<FormingFacts>]>([
   ["empty volumes", {}],
   ["the same offline restore", { restoredData: "x", survey: withC({ volume: "used", restoredData: "x" }) }],
-  ["another source beside an offline restore", { restoredData: "x", restoreSource: "s3" }],
+  ["a different --restore-from with an offline restore", { restoredData: "x", restoreSource: "s3" }],
   ["an earlier voter from another --peers", { seen: { ...seen, peers: "d" } }],
 ])("no obstacle: %s", (_, facts) => {
   expect(formingObstacle({ ...ready, ...facts })).toBeUndefined();
@@ -71,7 +71,7 @@ test.each<[string, Partial<FormingFacts>]>([
 test.each<[string, Partial<NodeOptions>, number, string]>([
   ["DNS comes first", { settleMs: 1_000 }, 999, "DNS records"],
   ["listening comes next", { settleMs: 1_000 }, 1_499, "listening"],
-  ["it ends", {}, 1_500, "none"],
+  ["none after both periods", {}, 1_500, "none"],
   ["a single member listens longer", { size: 1 }, 2_999, "listening"],
 ])("the delay: %s", (_, flags, elapsedMs, text) => {
   const delay = formingDelay(
@@ -125,7 +125,7 @@ test.each<[string, VolumeNote, string | undefined, Formation, boolean]>([
   ["even after a withdrawal", withdrawn, undefined, formation, true],
   ["not without this volume", emptyNote, undefined, formationOf("b"), false],
   ["not with other data", promised, "x", formation, false],
-  ["not against a promise", withdrawn, undefined, other, false],
+  ["not if another formation was promised", withdrawn, undefined, other, false],
 ])("a founded cluster is followed: %s", (_, note, restoredData, founded, follows) => {
   const survey = surveyOf([peer("b", { founded })]);
   expect(formationToFollow(note, restoredData, survey)).toBe(follows ? founded : undefined);

@@ -2,8 +2,8 @@
  * Decides when empty volumes, or identically restored ones, form a cluster. `forming.ts` stores each step, and
  * `bootstrap/managed/README.md` has the safety argument.
  *
- * A formation is a set of founders, with a restore point if there is one. A volume wants a formation once there is no
- * {@link formingObstacle} and no {@link formingDelay}. {@link nextFormingStep} then leads the founders to an agreement.
+ * A formation is a set of founders (initial members) and an optional restore point. A volume proposes one once there is no
+ * {@link formingObstacle} and no {@link formingDelay}. {@link nextFormingStep} then runs the agreement protocol.
  */
 import { assert } from "../../base/assert";
 import { plural } from "../../base/text/format";
@@ -20,7 +20,7 @@ export interface FormingFacts {
   /** Identifies this process among the peers. */
   readonly incarnation: string;
   readonly survey: PeerSurvey;
-  /** The fingerprint of the volume's data if that is an offline restore. Undefined if the volume is empty. */
+  /** The fingerprint of the volume's data if it was restored offline. Undefined if the volume is empty. */
   readonly restoredData: string | undefined;
   /** `--restore-from`. */
   readonly restoreSource: string | undefined;
@@ -31,8 +31,8 @@ export interface FormingFacts {
 }
 
 /**
- * How long an empty volume listens for the announcement of a cluster before it forms one. A single member has no peer that could
- * object, and its size is the one most likely to be stale.
+ * How long a process waits for an existing cluster to announce itself before it forms a new one. With a cluster size of 1
+ * it waits longer: no peer can report an existing cluster, and the cluster may have grown since the flag was set.
  */
 const listenMs = (size: number): number => (size === 1 ? 3_000 : 1_500);
 
@@ -51,7 +51,7 @@ const withStaleList = ({ reason, message }: Waiting): Waiting =>
     reason === "unreachable" ? `${message}. If it is no longer a member, update --peers` : message,
   );
 
-/** Why no cluster may form. The first rule that applies gives the reason. */
+/** Returns the first reason why a cluster cannot form yet, or undefined if there is none. */
 export function formingObstacle(facts: FormingFacts): Waiting | undefined {
   const peers = peersOf(facts.survey);
   return (
@@ -64,7 +64,7 @@ export function formingObstacle(facts: FormingFacts): Waiting | undefined {
   );
 }
 
-/** A new cluster must not form beside the data of an old one. Only the same offline restore is compatible. */
+/** A new cluster must not form while a peer has data, unless that peer and this volume hold the same offline restore. */
 function existingData({ restoredData, options }: FormingFacts, peers: readonly Hello[]): Waiting | undefined {
   if (restoredData !== undefined) return restoreConflict(restoredData, peers, options);
   const used = namesOf(peers, ({ volume }) => volume === "used");
@@ -90,7 +90,7 @@ function existingCluster({ isClaimed, survey, options }: FormingFacts): Waiting 
   return undefined;
 }
 
-/** Any peer may have data until it has reported on its volume. This process must be one of the peers. */
+/** Every peer must report the state of its volume, because it may have data. `--peers` must also include this process. */
 function unknownVolumes(
   { survey, incarnation, options }: FormingFacts,
   peers: readonly Hello[],
@@ -122,7 +122,10 @@ function duplicateAmong(peers: readonly Hello[]): Waiting | undefined {
   return undefined;
 }
 
-/** The peers must ask for the same cluster, and number exactly its size, so that a subset cannot form a second one. */
+/**
+ * All peers must have the same `--cluster-size` and `--restore-from`. The number of peers must equal the cluster size, so
+ * that a subset cannot form a second cluster.
+ */
 function conflictingFlags(facts: FormingFacts, peers: readonly Hello[]): Waiting | undefined {
   const { restoredData, restoreSource: source } = facts;
   const { size } = facts.options;
@@ -146,7 +149,10 @@ function conflictingFlags(facts: FormingFacts, peers: readonly Hello[]): Waiting
   return undefined;
 }
 
-/** A volume that has asked to join a cluster forms one only with all of that cluster's voters, unless `--peers` has changed. */
+/**
+ * If this volume has tried to join a cluster, the voters of that cluster may still have data. A new cluster can form only
+ * if all of them are among the peers, or if `--peers` has changed.
+ */
 function missingEarlierVoters({ seen, options }: FormingFacts, peers: readonly Hello[]): Waiting | undefined {
   const gone = (seen?.peers === options.peers ? seen.voterUrls : []).filter(
     (url) => !peers.some(({ peerUrls }) => peerUrls.includes(url)),
@@ -172,13 +178,13 @@ export function areSameFounders(some: Founder[], others: Founder[]): boolean {
 }
 
 export interface FormingTimes {
-  /** How long discovery has given the same founders without an obstacle. */
+  /** How long discovery has returned the same founders while {@link formingObstacle} found no problem. */
   readonly stableMs: number;
   /** How long this process has been trying to form a cluster. */
   readonly listenedMs: number;
 }
 
-/** Partial DNS records or a stale `--peers` can hide an existing cluster, so that cluster gets time to appear. */
+/** Delays forming a cluster, because incomplete DNS records or a stale `--peers` can hide an existing one. */
 export function formingDelay(
   { options, restoredData }: FormingFacts,
   { stableMs, listenedMs }: FormingTimes,
@@ -191,13 +197,13 @@ export function formingDelay(
 }
 
 /**
- * All founders must restore the same point of `source`. So only the one with the lowest volume id chooses it, and all take it
+ * All founders must use the same restore point. The founder with the lowest volume id chooses it, and the others copy it
  * from that founder's promise. Returns "choose" if this process has to choose.
  */
 export function proposedRestore(facts: FormingFacts, source: string): Formation | Waiting | "choose" {
   const founders = foundersOf(facts);
   const [first] = peersOf(facts.survey);
-  assert(first !== undefined, "without an obstacle, the peers include this process");
+  assert(first !== undefined, "the discovered peers must include this process");
   const proposed = first.promise?.formation;
   if (proposed?.restore?.source === source && areSameFounders(proposed.founders, founders))
     return { founders, restore: proposed.restore };
@@ -206,15 +212,15 @@ export function proposedRestore(facts: FormingFacts, source: string): Formation 
 }
 
 export interface FormingStep {
-  /** The note to store on the volume, if it changes. */
+  /** The new contents of `managed.json`, or undefined if they are unchanged. */
   readonly note?: VolumeNote;
-  /** Undefined if the next step can follow at once. */
+  /** The reason to wait, or undefined if the next step can run immediately. */
   readonly waiting?: Waiting | undefined;
 }
 
 /**
- * A volume promises one formation at a time, so that it is never counted for two clusters. `wanted` is the formation that it
- * would promise, or the reason why there is none.
+ * Returns the next step of the agreement protocol. A volume promises (durably votes for) one formation at a time, so that
+ * it is never counted for two clusters. `wanted` is the formation to promise now, or the reason to wait.
  */
 export function nextFormingStep(
   note: VolumeNote,
@@ -234,7 +240,7 @@ export function nextFormingStep(
   const isWanted = !("reason" in wanted) && isSameFormation(wanted, formation);
   if (isWanted) {
     if (isWithdrawn) return { note: promising(formation, false) };
-    // The volume founds the cluster only when all other founders are bound to it.
+    // The cluster is created only after all other founders have promised the same formation.
     const undecided = others.filter((founder) => !hasPromised(founder, formation, survey));
     if (undecided.length > 0) return { waiting: awaitingPromise(undecided) };
     return { note: { volumeId: note.volumeId, founded: formation } };
@@ -242,13 +248,16 @@ export function nextFormingStep(
 
   const obstacle = "reason" in wanted ? wanted : undefined;
   if (!isWithdrawn) return { note: promising(formation, true), waiting: obstacle };
-  // A founder that is still bound may have counted the promise, so the volume cannot forget it yet.
+  // Keep the withdrawn promise on disk while another founder could still create the cluster based on it.
   const bound = others.filter((founder) => !hasReleased(founder, formation, survey));
   if (bound.length > 0) return { waiting: obstacle ?? awaitingRelease(bound) };
   return { note: unpromised };
 }
 
-/** A cluster that a peer has founded with this volume and its data. The volume follows it unless it has promised another one. */
+/**
+ * Returns the formation of a cluster that a peer has already created, if it lists this volume as a founder and matches the
+ * volume's data. A volume that has promised a different formation ignores it.
+ */
 export function formationToFollow(
   { volumeId, promise }: VolumeNote,
   restoredData: string | undefined,
@@ -267,21 +276,21 @@ function isBoundTo({ promise, founded }: Hello, formation: Formation): boolean {
   return isSameFormation(promise?.isWithdrawn === false ? promise.formation : founded, formation);
 }
 
-/** The answer must come from the advertised URL, because the cluster will use that. */
+/** Only an answer from the founder's advertised peer URL counts, because the cluster will connect to that URL. */
 function hasPromised(founder: Founder, formation: Formation, { answers }: PeerSurvey): boolean {
   const hello = answers.get(founder.peerUrls[0]!);
   return hello?.volumeId === founder.volumeId && isBoundTo(hello, formation);
 }
 
-/** Whether the founder cannot found `formation` without asking this volume again. */
+/** Whether `founder` has abandoned `formation`, and so needs a new promise from this volume to create that cluster. */
 function hasReleased(founder: Founder, formation: Formation, { answers }: PeerSurvey): boolean {
   const own = [...answers.values()].filter(({ volumeId }) => volumeId === founder.volumeId);
   if (own.length > 0) return !own.some((hello) => isBoundTo(hello, formation));
-  // Its machine answers with another volume.
+  // If the same name responds with a different volume id, the founder's volume was replaced and its promise is gone.
   return answers.get(founder.peerUrls[0]!)?.name === founder.name;
 }
 
-/** The processes that discovery leads to, sorted by volume id. One process may have several addresses. */
+/** The discovered processes, sorted by volume id. A process with several addresses is listed once. */
 function peersOf({ discovered, answers }: PeerSurvey): Hello[] {
   const hellos = discovered.flatMap((url) => answers.get(url) ?? []);
   return [...new Map(hellos.map((hello) => [hello.incarnation, hello])).values()].sort((a, b) =>

@@ -23,7 +23,7 @@ export const restoreFailure = (source: string, error: unknown): Waiting => ({
   message: `cannot restore from ${source}: ${messageOf(error)}`,
 });
 
-/** The founders that discovery has given without interruption, and the restore point that was chosen for them. */
+/** The founders that discovery has returned continuously since `sinceMs`, and the restore point chosen for them. */
 interface Candidate {
   readonly founders: Founder[];
   readonly sinceMs: number;

@@ -25,7 +25,7 @@ test.each<[string, Partial<ProcessFacts>, keyof Hello, unknown]>([
   ["a used volume is starting", {}, "isStarting", true],
   ["an empty volume is not starting", { volumeState: "empty" }, "isStarting", false],
   ["a waiting process is not starting", { waiting: busy }, "isStarting", false],
-  ["unusable data is not starting", { trouble: retired }, "isStarting", false],
+  ["a member with unusable data is not starting", { trouble: retired }, "isStarting", false],
   ["a running member is not starting", { cluster: running("a").cluster }, "isStarting", undefined],
   [
     "a founder is not empty",
@@ -39,7 +39,7 @@ test.each<[string, Partial<ProcessFacts>, keyof Hello, unknown]>([
   ["a force check is under way", { hasBegunForceCheck: true, waiting: busy }, "isForcing", true],
   ["a force check is over", { hasBegunForceCheck: true }, "isForcing", undefined],
   [
-    "a removed member says so",
+    "a removed member reports its removal",
     { note: { ...usedNote, retired } },
     "removed",
     { clusterId: "ours", memberId: "a" },

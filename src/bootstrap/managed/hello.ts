@@ -15,7 +15,7 @@ export interface ProcessFacts {
   readonly restoreSource: string | undefined;
   readonly restoredData: string | undefined;
   readonly idleLog: Hello["idleLog"];
-  /** Whether the member has stopped for peers that have another history. */
+  /** Whether the member has stopped because some peers have a conflicting history. See `foreign-peers.ts`. */
   readonly hasRivals: boolean;
   readonly hasBegunForceCheck: boolean;
   readonly waiting: Waiting | undefined;

@@ -34,9 +34,9 @@ test.each<[string, Partial<JoiningFacts>, string]>([
 
 test.each<[string, string | undefined, Hello[], string]>([
   ["the stored cluster is absent", "ours", [foreign], "belongs to cluster ours"],
-  ["a split precedes twins", "ours", [b, forked, twin], "has split the cluster"],
-  ["twins precede mixed clusters", undefined, [b, twin, foreign], "with the same IDs"],
-  ["mixed clusters precede a missing entry", undefined, [b, foreign], "different clusters"],
+  ["a split is reported before duplicate ids", "ours", [b, forked, twin], "has split the cluster"],
+  ["duplicate ids are reported before mixed clusters", undefined, [b, twin, foreign], "with the same IDs"],
+  ["mixed clusters are reported before a missing entry", undefined, [b, foreign], "different clusters"],
   ["--peers lacks the newcomer", undefined, [b], "does not include this member"],
 ])("no cluster to join: %s", (_, clusterId, hellos, text) => {
   const facts = { ...newcomer, clusterId, survey: surveyOf(hellos) };

@@ -1,6 +1,6 @@
 /**
- * Decides which cluster a volume without usable data asks to admit it, and whether its old data may be deleted afterwards.
- * `joining.ts` sends the request and moves the data. A fork is the history that a forced recovery starts.
+ * Decides which cluster a process without usable data joins, and whether its old data may be deleted afterwards.
+ * `joining.ts` sends the request and moves the data. A fork is the branch of Raft history that a forced recovery creates.
  */
 import { assert } from "../../base/assert";
 import type { Waiting } from "../../member/managed/protocol";
@@ -16,9 +16,9 @@ export interface JoiningFacts {
   readonly options: NodeOptions;
   /** Identifies this process among the peers. */
   readonly incarnation: string;
-  /** The cluster whose member the volume holds or held. Undefined for a newcomer. */
+  /** The cluster id stored on the volume. Undefined if the volume records no member. */
   readonly clusterId: string | undefined;
-  /** At least one of its peers must run a member. */
+  /** At least one surveyed peer must be running a member. */
   readonly survey: PeerSurvey;
 }
 
@@ -39,7 +39,7 @@ export function chooseCluster(facts: JoiningFacts): RunningPeer[] | Waiting {
   const running = [...facts.survey.answers].flatMap(([url, { cluster, memberId, incarnation }]) =>
     cluster ? [{ url, memberId, incarnation, ...cluster }] : [],
   );
-  assert(running.length > 0, "a volume asks to join only if a peer runs a member");
+  assert(running.length > 0, "joining requires at least one running member");
   return facts.clusterId === undefined ? clusterForNewcomer(facts, running) : ownCluster(facts, running);
 }
 
@@ -70,7 +70,7 @@ function clusterForNewcomer(facts: JoiningFacts, running: readonly RunningPeer[]
   return isMeantToJoin(facts, members) ? members : notListed(facts.options);
 }
 
-/** Peers with one cluster id can have separate histories. Only an operator can choose between those. */
+/** Detects a split brain: peers with the same cluster id but different histories. Only an operator can resolve it. */
 function splitAmong(members: readonly RunningPeer[]): Waiting | undefined {
   const leaders = members.filter(({ isLeader }) => isLeader);
   if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
@@ -92,8 +92,8 @@ function areTwins(one: RunningPeer, other: RunningPeer): boolean {
 }
 
 /**
- * A `--peers` list without this member is probably that of another cluster, unless the list leaves room for more members or
- * the cluster has announced itself to this machine.
+ * Guards against joining the wrong cluster. A new member joins only if `--peers` includes it, `--peers` is a partial list,
+ * or the cluster has announced itself to this machine.
  */
 function isMeantToJoin(
   { survey, options, incarnation }: JoiningFacts,
@@ -106,25 +106,25 @@ function isMeantToJoin(
   return isListed || isClaimed || options.hasPartialList === true;
 }
 
-/** How the fork of the old data relates to that of the cluster which has admitted the volume. */
+/** Whether the old data is from the same fork as the cluster being joined. */
 type ForkRelation = "same" | "different" | "unknown";
 
 export function compareForks(note: VolumeNote, clusterFork: Fork | undefined): ForkRelation {
-  // Without the old ids, the data may be that of any cluster.
+  // The volume records no cluster id or member id, so the data could belong to any cluster.
   if (note.member === undefined) return "unknown";
   return note.fork?.id === clusterFork?.id ? "same" : "different";
 }
 
-/** Whether the recorded forks would reveal that the old data has another history than the cluster. */
+/** Whether comparing fork ids is enough to detect that the old data and the cluster have different histories. */
 type ForkReliability = "reliable" | "unless-restored" | "unreliable";
 
 /** `replacedId` is the old member id that the cluster still listed, if there was one. */
 export function forkReliability(note: VolumeNote, replacedId: string | undefined): ForkReliability {
   // A cluster that was formed in managed mode has unique ids, and has recorded every fork.
   if (note.founded !== undefined) return "reliable";
-  // Only a cluster that does not list the old id may have another history without a fork.
+  // The cluster still listed the old member id, which an unrecorded forced recovery would have removed.
   if (replacedId === note.member?.memberId) return "reliable";
-  // --force-new-cluster records no fork before the conversion to managed mode.
+  // Outside managed mode, --force-new-cluster does not record a fork.
   const wasManaged = note.wasAdmitted ?? note.wasConverted ?? false;
   if (!wasManaged) return "unreliable";
   // Clusters that were restored from one snapshot have the same ids.
@@ -137,9 +137,9 @@ export interface OldDataFacts {
   readonly reliability: ForkReliability;
   readonly ownFork: Fork | undefined;
   readonly clusterFork: Fork | undefined;
-  /** The end of the old log, if it is readable. It is needed only for a "different" fork. */
+  /** The last index and term of the old log, if it is readable. Used only if `relation` is "different". */
   readonly logEnd: LogEnd | undefined;
-  /** Whether the old log began with a restore for a cluster of one. It is needed only for "unless-restored". */
+  /** Whether the old log was created by a single-member restore. Used only if `reliability` is "unless-restored". */
   readonly wasRestoredAlone: boolean;
 }
 
@@ -148,6 +148,7 @@ export function mustKeepOldData(facts: OldDataFacts): boolean {
   const { relation, reliability } = facts;
   if (facts.hasDiverged || relation === "unknown" || reliability === "unreliable") return true;
   if (reliability === "unless-restored" && facts.wasRestoredAlone) return true;
-  // Another fork has all writes only if it directly follows the data's fork, and began with a log that is at least as new.
+  // A cluster on a different fork has all of the old writes only if it was forked directly from the old data's history, by
+  // a member whose log was at least as up to date.
   return relation === "different" && !containsLog(facts.clusterFork, facts.ownFork, facts.logEnd);
 }

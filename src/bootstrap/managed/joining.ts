@@ -141,7 +141,7 @@ export class Joining {
       ...(volume.divergedPath() !== undefined && { divergedFolder: volume.note.divergedFolder! }),
     };
     const oldData = this.#oldDataFacts(fork, hasDiverged);
-    // Another history may also lack the writes that earlier repairs have set aside.
+    // If the cluster's history may differ, also keep the data from earlier repairs: the cluster may lack those writes.
     if (oldData.relation !== "same") volume.keepSetAside();
     const hasData = volume.hasLog() || volume.hasDatabase();
     const settingAside = volume.nextSetAside(mustKeepOldData(oldData));

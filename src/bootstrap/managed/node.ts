@@ -298,7 +298,7 @@ export class ManagedNode {
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
     const identity = this.#volume.logIdentity();
     if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
-    // A log that is too damaged to name its member is not adopted.
+    // If the log's member id is unreadable, `#adopt` was skipped, so read the recorded failure from `managed.json` here.
     const trouble = this.#trouble ?? (identity === undefined ? this.#volume.note.retired : undefined);
     if (trouble === undefined) return this.#checkBeforeStart(identity);
     const step = stepWithUnusableData(trouble, this.#isForced());

@@ -12,7 +12,7 @@ export interface NoticeFacts {
   readonly isStuck: boolean;
   /** The free space that the leader's snapshot requires, if the snapshot does not fit. */
   readonly requiredBytes: number | undefined;
-  /** The name of a peer that runs as a separate cluster since a forced recovery. */
+  /** The name of a peer that has been running as a separate cluster since a forced recovery. */
   readonly outsider: string | undefined;
   /** The folders with old data that only an operator deletes. */
   readonly keptFolders: readonly string[];

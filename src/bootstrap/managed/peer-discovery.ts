@@ -144,7 +144,7 @@ export class PeerDiscovery {
     }
   }
 
-  /** Tries the sources of this member's address in order. If none applies, the next round tries again. */
+  /** Determines the peer URL to advertise. If no method applies, the next discovery round retries. */
   async #findOwn(found: readonly Found[]): Promise<void> {
     const { listenPeerEndpoints } = this.options;
     const { machineName: name, storedPeerUrl } = this.managed;
@@ -179,7 +179,7 @@ export class PeerDiscovery {
     this.#advertise([urlOfAddress(own)], own.host, "found");
   }
 
-  /** Looks up `MEMBER.NAME` only after `dns:NAME` lists this machine, because DNS servers cache that a name does not exist. */
+  /** Looks up `MEMBER.NAME` only after `dns:NAME` lists this machine, because DNS servers cache negative answers. */
   async #useOwnDnsRecord(own: Found): Promise<void> {
     const host = `${this.managed.machineName.toLowerCase()}.${own.source.host}`;
     const place = await this.#placeOf(host);

@@ -84,8 +84,8 @@ test.each<[string, boolean, Partial<Hello>, boolean]>([
   ["a running one goes first", false, { ...running("a"), isRenamed: true }, true],
   ["the peer on the member's machine goes first", true, {}, true],
   ["this process on the member's machine goes first", false, { isRenamed: true, isStarting: true }, false],
-  ["a starting equal goes first", false, { isStarting: true }, true],
-  ["a waiting equal does not", true, { isRenamed: true }, false],
+  ["in a tie, a starting peer goes first", false, { isStarting: true }, true],
+  ["in a tie, a waiting peer does not", true, { isRenamed: true }, false],
   ["the member id identifies a copy", true, { volumeId: "x", memberId: "a" }, true],
   ["the name alone does not", true, { volumeId: "x" }, false],
   ["the ids alone do not", true, { name: "x" }, false],
@@ -110,7 +110,7 @@ test.each<[string, Hello[], MembershipVerdict]>([
   ["a rejected fork is ignored", [running("c", { forkId: "rejected", isRemoved: true })], starts],
   ["another cluster is ignored", [running("c", { id: "other", isRemoved: true, acknowledged })], starts],
   ["an acknowledgement is checked", [running("b", { acknowledged })], { kind: "start", acknowledged }],
-  ["that of another fork is not", [running("b", { forkId: "f", acknowledged })], starts],
+  ["an acknowledgement from another fork is ignored", [running("b", { forkId: "f", acknowledged })], starts],
 ])("membership: %s", (_, others, verdict) => {
   const note = { ...usedNote, rejectedForkId: "rejected" };
   expect(judgeMembership(others, { clusterId: "ours", memberId: "a" }, note)).toEqual(verdict);

@@ -2,10 +2,10 @@
  * Decides what a managed process does with its volume before a member runs. `node.ts` reads the volume, asks the peers,
  * and acts. The volume's note is the file `managed.json`. There are three cases:
  *
- * - A volume without a Raft log follows {@link stepWithoutLog}.
- * - A volume whose member is damaged, diverged, rolled back or removed follows {@link stepWithUnusableData}.
- * - Any other volume starts its member, unless one of these objects, in this order: {@link copyRefusal}, `belonging.ts`,
- *   `foreign-peers.ts`, {@link judgeMembership}. For a forced member, `forcing.ts` replaces the last three.
+ * - A volume without a Raft log is handled by {@link stepWithoutLog}.
+ * - A volume whose member is damaged, diverged, rolled back or removed is handled by {@link stepWithUnusableData}.
+ * - Any other volume starts its member, unless one of these checks fails, in this order: {@link copyRefusal}, `belonging.ts`,
+ *   `foreign-peers.ts`, {@link judgeMembership}. In a forced recovery, `forcing.ts` replaces the last three checks.
  */
 import { membersIdle } from "../../member/managed/lost-quorum";
 import type { Acknowledged, Trouble, Waiting } from "../../member/managed/protocol";
@@ -26,7 +26,7 @@ import type { VolumeNote } from "./volume";
 type Wait = { readonly kind: "wait"; readonly waiting: Waiting };
 /** The process looks for a cluster to join. An empty volume may also form one. */
 type FindCluster = { readonly kind: "find-cluster"; readonly reason: string };
-/** The process creates the first state of a founder. */
+/** The process initializes its data directory as an initial member of a new cluster. */
 type Found = { readonly kind: "found"; readonly formation: Formation };
 
 const misconfigured = (message: string): Wait => ({
@@ -34,12 +34,18 @@ const misconfigured = (message: string): Wait => ({
   waiting: { reason: "configuration", message },
 });
 
-/** A volume founds a cluster only once. After it has held the member, an empty log would forget that member's votes. */
+/**
+ * Returns the agreed formation if this volume has not created its member yet. The member must not be created twice,
+ * because a new, empty log would lose its Raft votes.
+ */
 function unfinishedFormation({ founded, member }: VolumeNote): Formation | undefined {
   return member === undefined ? founded : undefined;
 }
 
-/** A restore creates the database last. So the log of such a founder counts only if the database exists too. */
+/**
+ * Whether this volume is still being restored for a new cluster. A restore creates the database last, so a log without a
+ * database means that the restore was interrupted.
+ */
 export function isRestoringFounder(note: VolumeNote): boolean {
   return unfinishedFormation(note)?.restore !== undefined;
 }
@@ -86,7 +92,10 @@ export function hasPeerForRepair(
   return (members?.length ?? size) !== 1 || isClaimed;
 }
 
-/** The cluster replaces unusable data. A forced member is not repaired, because the operator wants the cluster to use its data. */
+/**
+ * A member with unusable data rejoins the cluster to get a new copy. If `--force-new-cluster-on` names the member, it
+ * waits instead, because the operator wants to recover the cluster from this data.
+ */
 export function stepWithUnusableData(trouble: Trouble, isForced: boolean): Wait | FindCluster {
   const reason = trouble.cause === "damaged" ? `its data is damaged: ${trouble.reason}` : trouble.reason;
   if (!isForced) return { kind: "find-cluster", reason };
@@ -96,28 +105,28 @@ export function stepWithUnusableData(trouble: Trouble, isForced: boolean): Wait 
   );
 }
 
-/** The cluster may be healthy on other machines, so the remedies for a lost quorum would start a second one. */
+/** Gives no advice on quorum loss: the cluster may be healthy on other machines, and a recovery would create a second one. */
 const leftBehind: Waiting = {
   reason: "removed",
   message:
     "this member was removed, and cannot find a current member; stop it, or list the current members in --peers",
 };
 
-/** Why a used volume waits while no peer runs a member. It never forms a new cluster. */
+/** Returns the reason to wait when no peer is running a member. A volume that has held data never forms a new cluster. */
 export function noClusterFound(survey: PeerSurvey, trouble: Trouble | undefined): Waiting {
   if (trouble?.cause === "removed") return leftBehind;
   return incompleteness(survey) ?? membersIdle;
 }
 
-/** Adds why the member must join, except for a removed member, which is not expected to return. */
+/** Prefixes the message with the reason for joining, unless the member was removed and is not expected to rejoin. */
 export function waitingToJoin(reason: string, waiting: Waiting): Waiting {
   if (waiting.reason === "removed") return waiting;
   return { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` };
 }
 
 /**
- * Refuses the start if another process has the same member and goes first. Two processes with one member id would evict
- * each other, and each would seem to have lost what the other wrote.
+ * Refuses to start if another process has a copy of this member's data and takes precedence. Two processes with one member
+ * id would evict each other, and each would appear to have lost the entries that the other acknowledged.
  */
 export function copyRefusal(
   others: readonly Hello[],
@@ -139,7 +148,7 @@ export function copyRefusal(
 function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
   const isRunning = other.cluster !== undefined;
   if (isRunning) return true;
-  // Of two that have not started, the one on the member's own machine goes first.
+  // If neither process is running the member yet, the one on the member's original machine takes precedence.
   const isOtherOnOwnMachine = other.isRenamed !== true;
   if (isOtherOnOwnMachine !== isSelfOnOwnMachine) return isOtherOnOwnMachine;
   return other.isStarting === true;
@@ -147,7 +156,7 @@ function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
 
 export type MembershipVerdict =
   | { readonly kind: "removed" }
-  /** The start checks that the log has the `acknowledged` entry, to detect a disk that was rolled back. */
+  /** At startup, the member checks that its log contains the `acknowledged` entry, to detect a disk rollback. */
   | { readonly kind: "start"; readonly acknowledged: Acknowledged | undefined };
 
 /** Decides whether the member was removed while it was down. If no peer answers, it starts. */
@@ -157,7 +166,8 @@ export function judgeMembership(
   note: VolumeNote,
 ): MembershipVerdict {
   const own: MemberHistory = { ...ids, forkId: note.fork?.id ?? "" };
-  // The member's own leader overrides any claim, because a forced peer calls all members that it left behind removed.
+  // Trust the leader of this member's fork over other peers: after a forced recovery, a peer reports all other members as
+  // removed.
   const isConfirmed = reportsOfSameHistory(others, own).some(
     ({ isLeader, isRemoved }) => isLeader && !isRemoved,
   );
@@ -166,14 +176,14 @@ export function judgeMembership(
   return { kind: "start", acknowledged: acknowledgementsOf(others, own)[0] };
 }
 
-/** What the member needs to know about its flags and about the origin of its cluster. */
+/** Builds the member's managed-mode options from the flags and `managed.json`. */
 export function managedOptionsOf(
   { founded, fork }: VolumeNote,
   options: NodeOptions,
 ): NonNullable<MemberOptions["managed"]> {
   const { name, size, forceNewCluster, hasPartialList, isOutsideKubernetes, settleMs } = options;
   const hadData = founded !== undefined && restoredDataOf(founded) !== undefined;
-  // The empty peers of a restored member are not among the founders.
+  // After an offline restore, peers with empty volumes are not founders, so use the configured cluster size.
   const formed = founded && {
     size: hadData ? size : founded.founders.length,
     isRestored: founded.restore !== undefined,

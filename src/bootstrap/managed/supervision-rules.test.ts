@@ -24,7 +24,7 @@ test.each<[string, Partial<RemovalFacts>, RemovalVerdict]>([
     { hasQuorum: true, isFromOtherFork: true, isLeaderless: true },
     "reject-fork",
   ],
-  ["the same fork is believed without a leader", {}, "stop"],
+  ["a member without a leader accepts it from the same fork", {}, "stop"],
   ["a known leader postpones it", { knowsLeader: true }, "undecided"],
   ["another fork is not followed during an election", { isFromOtherFork: true }, "undecided"],
   ["another fork is followed after quorum loss", { isFromOtherFork: true, isLeaderless: true }, "stop"],

@@ -1,8 +1,8 @@
 /**
- * Decides what the answers of the peers mean for a running member. `supervision.ts` asks the peers and acts.
+ * Decides how a running member reacts to its peers' answers. `supervision.ts` queries the peers and acts on the result.
  *
- * A fork is the history that a forced recovery starts. It keeps the cluster id, and removes all other members. The fork id
- * is "" in a cluster that was never forced.
+ * A fork is the branch of Raft history that a forced recovery creates. The recovery keeps the cluster id and removes all
+ * other members. The fork id is "" if the cluster has never had a forced recovery.
  */
 import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Acknowledged, IdlePeer, ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
@@ -26,14 +26,14 @@ export interface RemovalClaim {
   readonly forkId: string;
 }
 
-/** The peers that say that the member about which they were asked was removed from the cluster. */
+/** Returns a claim for each peer in the cluster that reports this member as removed. */
 export function removalClaims(hellos: Iterable<Hello>, clusterId: string): RemovalClaim[] {
   return [...hellos].flatMap(({ name, cluster }) =>
     cluster?.id === clusterId && cluster.isRemoved ? [{ name, forkId: cluster.forkId }] : [],
   );
 }
 
-/** A member never follows a fork that it has rejected, so it ignores the claims of that fork. */
+/** Returns the first claim that does not come from the fork that this member has rejected. */
 export function credibleClaim(
   claims: readonly RemovalClaim[],
   { rejectedForkId }: VolumeNote,
@@ -55,21 +55,27 @@ export type RemovalVerdict =
   | "stop"
   /** The member continues, and reports that the peer runs a separate cluster. */
   | "report-split"
-  /** The member also stores the peer's fork as rejected, so that an election or a restart cannot make it change sides. */
+  /**
+   * Like "report-split", but the member also records the fork as rejected, so it cannot join it after an election or a
+   * restart.
+   */
   | "reject-fork"
-  /** The member continues, and a later round decides. */
+  /** The member keeps running and checks again later. */
   | "undecided";
 
-/** Decides whether a member believes a credible claim that it was removed. */
+/** Decides what a member does when a peer reports that the member was removed. */
 export function judgeRemoval(facts: RemovalFacts): RemovalVerdict {
-  // Following a peer that was forced beside a working cluster would abandon that cluster's writes.
+  // This member's cluster still has quorum. Joining the peer's side would lose the cluster's writes.
   if (facts.hasQuorum) return facts.isFromOtherFork ? "reject-fork" : "report-split";
-  // For the same reason, an election in progress is not enough to follow another fork.
+  // Quorum may return after an election, so the member stops for another fork only after a longer time without a leader.
   if (facts.isFromOtherFork) return facts.isLeaderless ? "stop" : "undecided";
   return facts.knowsLeader ? "undecided" : "stop";
 }
 
-/** The reports of the running peers that share the member's history. A peer with the member's own id has another history. */
+/**
+ * Returns the reports of running peers with the same cluster id and fork id. A peer with this member's id is excluded,
+ * because it runs a separate copy of the cluster.
+ */
 export function reportsOfSameHistory(
   hellos: Iterable<Hello>,
   own: MemberHistory,
@@ -92,7 +98,10 @@ interface RegisteredMember {
   readonly isLearner: boolean;
 }
 
-/** The voters whose process responds, but neither runs nor starts a member. The operator is not advised to start these. */
+/**
+ * Returns the voters whose process is up but whose member is neither running nor starting. The advice on quorum loss does
+ * not tell the operator to start these voters.
+ */
 export function idleVoters(members: readonly RegisteredMember[], { answers }: PeerSurvey): IdlePeer[] {
   return members.flatMap((voter) => {
     const hello = voter.isLearner ? undefined : answers.get(voter.peerURLs[0]!);
@@ -106,8 +115,8 @@ export type OtherCluster =
   | { readonly kind: "warn"; readonly url: string; readonly otherClusterId: string };
 
 /**
- * Looks for a peer that runs another cluster. That explains why the member waits only if no peer runs the member's own
- * cluster. Otherwise it deserves just a warning.
+ * Looks for a peer in a different cluster. If no peer is in this member's cluster, the mismatch is reported as the reason
+ * for waiting. Otherwise it is only a warning.
  */
 export function findOtherCluster(
   { answers }: PeerSurvey,
@@ -132,7 +141,7 @@ const otherCluster = (own: string, other: string): Waiting => ({
 });
 
 /**
- * Names the member at each entry of `--peers`.
+ * Maps each entry of `--peers` to a member name.
  * An entry that does not respond keeps its name from `before`, so that a restart does not make a member seem unlisted.
  */
 export function listedPeersOf(
@@ -162,14 +171,17 @@ export function shouldRegisterAddress(
   return isPlaceholder && advertised.some(leadsHere);
 }
 
-/** What a member that was created outside managed mode adds to its note, once its cluster has the record of managed mode. */
+/**
+ * Returns the fields to add to `managed.json` when a member created outside managed mode is converted. Returns no fields
+ * until the cluster has stored its `ManagedRecord`.
+ */
 export function conversionOf(
   note: VolumeNote,
   record: Pick<ManagedRecord, "fork"> | undefined,
 ): Pick<VolumeNote, "wasConverted" | "fork"> {
   const wasCreatedManaged = note.founded !== undefined || note.wasAdmitted === true;
   if (wasCreatedManaged || record === undefined) return {};
-  // Such a member has not received the fork with an admission.
+  // A member normally learns the fork when it joins. A converted member reads it from the record instead.
   const fork = note.fork ?? record.fork;
   return { wasConverted: true, ...(fork && { fork }) };
 }
@@ -181,7 +193,7 @@ export interface RepairFacts {
   readonly isVerified: boolean;
 }
 
-/** The data from before a repair is retained until the new data has fully replaced it. The leader must confirm that too. */
+/** Whether a repair is complete on this member. The old data is retained until then, and until the leader also confirms it. */
 export function isRepairComplete({ isVoter, isDamaged, isVerified }: RepairFacts): boolean {
   return isVoter && isVerified && !isDamaged;
 }

@@ -1,4 +1,4 @@
-/** Facts for the tests of the rules. The process under test is "a", and its cluster is "ours". */
+/** Fixtures for the unit tests in this folder. The process under test is "a", and its cluster is "ours". */
 import type { NodeOptions } from "./io";
 import type { Formation, Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
