@@ -1,13 +1,16 @@
 /**
- * Reads protobuf values for the compiled decoders. On malformed or rare input it throws the error `unusual`, so that
+ * Reads protobuf values for the generated decoders. On malformed or rare input it throws the error `unusual`, so that
  * the protobuf library decodes the message instead.
  */
 import { emptyBytes } from "../../base/bytes";
 import { readVarint, readVarint64, varintBytesMax, varintEnd } from "../wire";
-import { unusual } from "./fields";
+import { unusual } from "./unusual";
 
 const utf8 = new TextDecoder("utf-8", { fatal: true });
 const word = new DataView(new ArrayBuffer(8));
+
+/** A generated decoder. It reads a message that ends at the offset `end`. */
+export type Decode = (reader: Reader, end: number, depth: number) => unknown;
 
 export class Reader {
   source: Uint8Array = emptyBytes;

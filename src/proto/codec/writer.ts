@@ -1,12 +1,12 @@
 /**
- * Writes protobuf values for the compiled encoders. The buffer is filled back to front, so the length of a nested
+ * Writes protobuf values for the generated encoders. The buffer is filled back to front, so the length of a nested
  * message is known when its length prefix is written. Small messages share a buffer, because an allocation costs more
  * than encoding them. Large values are only noted, and joined with the rest when the size of the message is known.
  * For a rare or out-of-range value, the writer throws `unusual`. The protobuf library then encodes the message.
  */
 import { Slab } from "../../base/slab";
 import { varintBytesMax, varintHalvesSize, writeVarintHalves } from "../wire";
-import { unusual } from "./fields";
+import { unusual } from "./unusual";
 import { joinValues, type LargeValue } from "./large-values";
 
 const sharedBytes = 16 * 1024;
@@ -15,6 +15,9 @@ const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
 const uint64Max = 2n ** 64n - 1n;
 const word = new DataView(new ArrayBuffer(8));
+
+/** A generated encoder. Each accepts only its own type of message. */
+export type Encode = (writer: Writer, message: never) => void;
 
 export class Writer {
   #buffer: Uint8Array = new Uint8Array(0);

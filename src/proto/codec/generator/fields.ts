@@ -1,9 +1,5 @@
-/** What the compiled decoders and encoders know about the fields of a schema. */
+/** Describes the fields of a schema for the generators of decoders and encoders. */
 import { type DescField, type DescMessage, ScalarType } from "@bufbuild/protobuf";
-import { emptyBytes } from "../../base/bytes";
-
-/** Compiled codecs throw this to fall back to the protobuf library. It is created once, so a throw costs little. */
-export const unusual = new Error("left to the protobuf library");
 
 interface Scalar {
   /** The name of the method that handles this type. It is the same in the protobuf reader and the writer. */
@@ -39,17 +35,16 @@ export interface Field {
   readonly message: DescMessage | undefined;
 }
 
-/** The schema's fields, sorted by number. Undefined if compiled codecs do not support one of them, such as a map. */
-export function fieldsOf(schema: DescMessage): Field[] | undefined {
-  const fields = schema.fields.toSorted((a, b) => a.number - b.number).map(fieldOf);
-  return fields.every((field) => field !== undefined) ? fields : undefined;
+/** Returns the schema's fields, sorted by number. Throws if the codecs do not support one of them. */
+export function fieldsOf(schema: DescMessage): Field[] {
+  return schema.fields.toSorted((a, b) => a.number - b.number).map(fieldOf);
 }
 
-function fieldOf(field: DescField): Field | undefined {
-  if (field.fieldKind === "map") return undefined;
+function fieldOf(field: DescField): Field {
   const { message } = field;
   const scalar = message === undefined ? scalars[field.scalar ?? ScalarType.INT32] : undefined;
-  if (message === undefined && scalar === undefined) return undefined;
+  const isSupported = field.fieldKind !== "map" && (message !== undefined || scalar !== undefined);
+  if (!isSupported) throw new Error(`the codecs do not support the type of ${field.toString()}`);
   const wireType = scalar?.wireType ?? lengthDelimited;
   const isPacked = field.fieldKind === "list" && field.packed;
   return {
@@ -68,27 +63,7 @@ function shapeOf(field: DescField): Field["shape"] {
   return field.fieldKind === "message" || field.proto.proto3Optional ? "optional" : "plain";
 }
 
-/**
- * Compiles generated source code into a function. `source` must be derived from a schema only, never from input.
- *
- * For each field that holds a message, `source` can call a function named after the field's tag, such as `nested10`.
- * That function is compiled at its first call, because types may be recursive and most cases of a oneof never occur.
- */
-export function compile<Compiled>(
-  source: string,
-  fields: readonly Field[],
-  compiledFor: (schema: DescMessage) => Compiled,
-): Compiled {
-  const nested = fields.map(({ tag, message }, at) =>
-    message === undefined
-      ? ""
-      : `let nested${tag} = (...given) => (nested${tag} = compiledFor(fields[${at}].message))(...given);`,
-  );
-  const body = `"use strict"; ${nested.join("\n")} return ${source}`;
-  const make = new Function("fields", "compiledFor", "unusual", "emptyBytes", body);
-  return make(fields, compiledFor, unusual, emptyBytes) as Compiled;
-}
-
-export function leaveToLibrary(): never {
-  throw unusual;
+/** The name of the message's TypeScript type, as `protoc-gen-es` exports it. */
+export function nameOf({ name, parent }: DescMessage): string {
+  return parent === undefined ? name : `${nameOf(parent)}_${name}`;
 }
