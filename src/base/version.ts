@@ -12,3 +12,8 @@ export const userAgent = `keelson/${version}`;
 export const etcdLevel = "3.7.4";
 /** The cluster version and storage version that this build reports, in etcd's numbering. */
 export const etcdClusterVersion = "3.7.0";
+
+/** `release/compile.ts` replaces this name with a constant. It is undefined when the sources run. */
+declare const KEELSON_COMPILER: "aot" | "jit" | undefined;
+/** Whether this program was compiled ahead of time, or is compiled while it runs. */
+export const compiler = typeof KEELSON_COMPILER === "undefined" ? "jit" : KEELSON_COMPILER;

@@ -1,7 +1,7 @@
 /** Decides what to do with a command line that does not start with a command from the table. */
 import { basename } from "node:path";
 import { newestLevel } from "../base/feature-level";
-import { etcdLevel, keelsonVersion } from "../base/version";
+import { compiler, etcdLevel, keelsonVersion } from "../base/version";
 import { readArguments } from "../config/arguments";
 import { BadUsage } from "../config/bad-usage";
 import {
@@ -85,6 +85,7 @@ function printVersion(programName: string, json: boolean): TopLevel {
       keelson: keelsonVersion,
       etcd: etcdLevel,
       bun: Bun.version,
+      compiler,
       featureLevel: newestLevel,
     };
     return { kind: "print", text: `${JSON.stringify(versions)}\n` };
@@ -97,6 +98,7 @@ function printVersion(programName: string, json: boolean): TopLevel {
     `Feature Level: ${newestLevel}`,
     `Bun Version: ${Bun.version}`,
     `OS/Arch: ${process.platform}/${process.arch}`,
+    `Compiler: ${compiler.toUpperCase()}`,
   ];
   return { kind: "print", text: `${lines.join("\n")}\n` };
 }

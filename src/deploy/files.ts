@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { keelsonVersion } from "../base/version";
 import { tlsLines, type TlsSetup } from "./tls-lines";
 
-/** Each is a folder here, which `build.ts` embeds. */
+/** Each is a folder here, which `release/compile.ts` embeds. */
 export const deploymentKinds = ["helm", "compose", "systemd", "local", "monitoring"] as const;
 export type DeploymentKind = (typeof deploymentKinds)[number];
 

@@ -1,17 +1,13 @@
 /** Checks JSON bodies against the same schemas that the OpenAPI document shows. */
 import type { TSchema } from "@sinclair/typebox";
-import { type TypeCheck, TypeCompiler } from "@sinclair/typebox/compiler";
 import type { ValueError } from "@sinclair/typebox/errors";
+import { Value } from "@sinclair/typebox/value";
 import { kindOf, quotesFix } from "../api/http/byte-fields";
 import { Problem } from "../api/http/problem";
 
-/** Each schema is compiled at its first use. */
-const compiled = new Map<TSchema, TypeCheck<TSchema>>();
-
 /** Throws a Problem unless `body` fits `schema`. */
 export function checkBody(schema: TSchema, body: unknown): void {
-  const check = compiled.getOrInsertComputed(schema, () => TypeCompiler.Compile(schema));
-  if (!check.Check(body)) throw misfit(check.Errors(body).First());
+  if (!Value.Check(schema, body)) throw misfit(Value.Errors(schema, body).First());
 }
 
 /** Builds the Problem for a body that violates its schema. The message gives the path of the first violation. */

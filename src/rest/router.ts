@@ -67,7 +67,8 @@ function routesOf({ path, tail }: Operation): string[] {
 }
 
 export class Router {
-  readonly app = new Elysia({ strictPath: true });
+  /** With its option `aot`, Elysia would compile handlers from strings, which the executable forbids. */
+  readonly app = new Elysia({ strictPath: true, aot: false });
   #text: Promise<string> | undefined;
 
   /** `describe` returns the `detail` of a route. Only the router from which the OpenAPI document is written needs it. */

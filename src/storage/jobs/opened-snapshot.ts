@@ -11,12 +11,14 @@ import { JobThread } from "./job-thread";
 import type { PreviewJob, ProvenFile } from "./preview-worker";
 
 export class OpenedSnapshot {
-  readonly #worker = new JobThread<PreviewJob>(new Worker(new URL("./preview-worker.ts", import.meta.url)));
+  readonly #worker: JobThread<PreviewJob>;
 
   constructor(
     readonly databasePath: string,
     private readonly keys: DataKeys,
-  ) {}
+  ) {
+    this.#worker = new JobThread(new Worker(new URL("./preview-worker.ts", import.meta.url)));
+  }
 
   open(
     file: string,
