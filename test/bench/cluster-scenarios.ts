@@ -10,17 +10,8 @@ import type { Bench, Outcome, Scenario } from "./scenario";
 
 const layout = { keyPrefix: "bench/", keyBytes: 24 };
 
-/** Members that have run for a moment, as those of a cluster have: neither side is measured while it warms up. */
-async function warmCluster(bench: Bench, flags: readonly string[] = []): Promise<Cluster> {
-  const cluster = await bench.startCluster(flags);
-  for (const { server } of cluster.members) {
-    await runBench(server!, "put --clients 10 --no-probe --duration 1s".split(" "));
-  }
-  return cluster;
-}
-
 async function put3(bench: Bench): Promise<Outcome> {
-  const cluster = await warmCluster(bench);
+  const cluster = await bench.startCluster();
   const message = toBinary(
     PutRequestSchema,
     create(PutRequestSchema, { key: benchKey(layout, 0), value: benchValue(256, 1) }),
@@ -44,25 +35,20 @@ async function withClusterCpu(cluster: Cluster, run: () => Promise<LoadResult>):
   const cpu = (): number => cluster.running.reduce((sum, { server }) => sum + processCpuMs(server!.pid), 0);
   const before = cpu();
   const result = await run();
-  const operations = result.operations + (result.warmUpOperations ?? 0);
-  return { ...result, serverCpuMicroseconds: ((cpu() - before) * 1000) / Math.max(1, operations) };
+  return { ...result, serverCpuMicroseconds: ((cpu() - before) * 1000) / Math.max(1, result.operations) };
 }
 
 async function lone3(bench: Bench): Promise<Outcome> {
-  const cluster = await warmCluster(bench);
+  const cluster = await bench.startCluster();
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader)!;
-  // JIT compilation raises p99, and is triggered by call counts. So warm up the members with a fixed number of puts.
-  // The measured run starts a new generator process, which needs its own `--warm-up`.
-  const warmUp = `put --clients 1 --no-probe --total ${bench.quick ? 1_000 : 12_000}`.split(" ");
-  const argv = `put --clients 1 --no-probe --warm-up 6s --duration ${bench.quick ? "3s" : "6s"}`.split(" ");
+  const argv = `put --clients 1 --no-probe --duration ${bench.quick ? "3s" : "6s"}`.split(" ");
   const measures: Record<string, { value: number; serverCpuMicroseconds?: number }> = {};
   const failures: string[] = [];
   for (const [name, member] of [
     ["leader", leader],
     ["follower", follower],
   ] as const) {
-    failures.push(...(await runBench(member.server!, warmUp)).failures);
     const result = await withClusterCpu(cluster, () => runBench(member.server!, argv));
     failures.push(...result.failures);
     const { p50, p99 } = result.latencyMs!;

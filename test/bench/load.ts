@@ -18,8 +18,6 @@ const ticksPerSecond = 100;
 export interface LoadResult {
   readonly operations: number;
   readonly perSecond: number;
-  /** What was done before it was measured. */
-  readonly warmUpOperations?: number;
   readonly latencyMs: { readonly p50: number; readonly p99: number } | undefined;
   /** The server's processor time for each operation, in microseconds. */
   readonly serverCpuMicroseconds: number;
@@ -214,7 +212,6 @@ export async function runH2loadOverMembers(
 
 interface BenchReport {
   readonly passed: boolean;
-  readonly warmUpOperations: number;
   readonly succeeded: number;
   readonly failed: number;
   readonly perSecond: number;
@@ -258,8 +255,7 @@ export async function runBench(
     perSecond: events?.eventsPerSecond ?? report.perSecond,
     // Of a profile, the guarded writes are compared.
     latencyMs: report.latencyMsByKind?.update ?? report.latencyMs,
-    serverCpuMicroseconds: (serverCpuMs * 1000) / Math.max(1, operations + report.warmUpOperations),
-    warmUpOperations: report.warmUpOperations,
+    serverCpuMicroseconds: (serverCpuMs * 1000) / Math.max(1, operations),
     generatorShare: report.generatorCpuShare,
     saturated: report.generatorSaturated,
     stallMs: report.probe?.longestStallMs ?? 0,

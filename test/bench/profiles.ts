@@ -2,7 +2,7 @@
 import { accessScenarios } from "./access-scenarios";
 import { controlPlaneScenarios } from "./control-plane/profile";
 import { soakScenario } from "./control-plane/soak";
-import { ctlScenarios } from "./ctl-scenarios";
+import { ctlListScenario } from "./ctl-scenarios";
 import { encryptionScenarios } from "./large/encryption";
 import { largeObjectScenarios } from "./large/large-objects";
 import { largeStoreScenario } from "./large/large-store";
@@ -18,7 +18,7 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
   soak: [soakScenario],
   "small-values": basicScenarios,
-  operations: [...accessScenarios, ...ctlScenarios, ...snapshotScenarios, migrationScenario, repairScenario],
+  operations: [...accessScenarios, ctlListScenario, ...snapshotScenarios, migrationScenario, repairScenario],
   "large-objects": largeObjectScenarios,
   "large-store": [largeStoreScenario, manyLeasesScenario],
   encryption: encryptionScenarios,

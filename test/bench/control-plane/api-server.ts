@@ -1,4 +1,4 @@
-/** The requests of one API server, on one connection. They use the compiled codecs, to leave the cores to the members. */
+/** The requests of one API server, on one connection. They use the generated codecs, to leave the cores to the members. */
 import { create, type DescMessage, fromBinary, type MessageShape, toBinary } from "@bufbuild/protobuf";
 import type { Connection, Stream } from "../../../src/client/grpc-connection";
 import { callOnce } from "../../../src/command/bench/client";
@@ -18,7 +18,7 @@ import {
 } from "../../../src/proto/gen/etcd/rpc_pb";
 import { callRaw } from "../large/calls";
 
-/** Events share leases as in Kubernetes. The TTL is shorter, so that expiry starts during the warm-up. */
+/** Events share leases as in Kubernetes. The TTL is shorter, so that expiry starts before the measurement. */
 const eventLease = { ttlSeconds: 30n, reuseMs: 10_000, objectsMax: 1_000 };
 
 const encoder = new Encoder();

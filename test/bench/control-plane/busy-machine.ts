@@ -47,4 +47,4 @@ function busy(spinning: number, objects: number, timeGoal?: number, p99Goal?: nu
   };
 }
 
-export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 1.1, 2), busy(32, 2_000)];
+export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 0.9, 1), busy(32, 2_000)];

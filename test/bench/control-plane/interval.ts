@@ -3,7 +3,7 @@ import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Server } from "../../tools/server";
 import { processCpuMs } from "../load";
-import { bytesWritten, CompilerCpu, memoryBytes, sumOf } from "../process-cost";
+import { bytesWritten, memoryBytes, sumOf } from "../process-cost";
 import { type ControlPlaneLoad, Latencies } from "./load";
 
 /** Memory and disk use rise and fall with collections and compactions, so they are sampled this often. */
@@ -42,12 +42,10 @@ export async function measureInterval(
 ) {
   const { writes, gets, watchLags } = (load.latencies = new Latencies());
   const samples: ReturnType<typeof readGauges>[] = [];
-  const compiler = new CompilerCpu(servers.map(({ pid }) => pid));
   const start = readCounters(servers);
   do {
     await load.run(sampleMs);
     samples.push(...servers.map(readGauges));
-    compiler.sample();
   } while (performance.now() - start.atMs < durationMs);
   const end = readCounters(servers);
   load.latencies = new Latencies();
@@ -56,7 +54,6 @@ export async function measureInterval(
   return {
     rate: (1_000 * writes.count) / spent("atMs"),
     cpu: (1_000 * spent("cpuMs")) / writes.count,
-    compiler: (100 * compiler.spentMs) / spent("cpuMs"),
     generator: spent("generatorCpuMs") / spent("atMs"),
     written: spent("writtenBytes") / writes.count,
     p50: writes.percentileMs(50),

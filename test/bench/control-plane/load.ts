@@ -104,9 +104,8 @@ export class ControlPlaneLoad implements Disposable {
     else for (let at = 0; at < saturatedInFlight; at++) this.add(this.#saturate(at, isCurrent));
   }
 
-  /** Saturates the members until they have received this many more writes. They stay saturated afterwards. */
-  async warmUp(writes: number): Promise<void> {
-    this.setRate(Infinity);
+  /** Lets the load run until it has sent this many more writes. */
+  async runWrites(writes: number): Promise<void> {
     for (const end = this.#writeCount + writes; this.#writeCount < end;) await this.run(100);
   }
 

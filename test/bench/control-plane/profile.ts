@@ -1,4 +1,6 @@
 /** The profile `control-plane`: what the store of a running Kubernetes cluster costs. */
+import { ensureReleased } from "../../tools/released";
+import { ctlGetScenario } from "../ctl-scenarios";
 import { allPhases, sampled } from "../large/large-objects";
 import { type Bench, higher, lower, outcomeOf, type Row, type Scenario } from "../scenario";
 import { busyMachineScenarios } from "./busy-machine";
@@ -9,8 +11,8 @@ import { realApiServerScenario } from "./real-api-server";
 
 const full = {
   pods: 10_000,
-  // After this many writes, Keelson's JIT compiler is nearly idle. etcd needs no JIT warm-up.
-  warmUpWrites: { keelson: 300_000, etcd: 0 },
+  // After this many writes, the JIT compiler of release 0.6.0 is nearly idle.
+  jitWarmUpWrites: 300_000,
   // One event TTL plus two compaction intervals, so that cleanup from the previous rate is not measured.
   settleMs: 50_000,
   firstMinuteMs: 60_000,
@@ -20,7 +22,7 @@ const full = {
 };
 const quick: typeof full = {
   pods: 300,
-  warmUpWrites: { keelson: 200, etcd: 0 },
+  jitWarmUpWrites: 200,
   settleMs: 0,
   firstMinuteMs: 1_000,
   durationMs: 1_500,
@@ -30,7 +32,6 @@ const quick: typeof full = {
 
 const figures: readonly Row[] = [
   lower("cpu", "  CPU per write, three members", "us"),
-  lower("compiler", "    in compiler threads", "%"),
   lower("written", "  written to disk per write, three members", "B"),
   lower("p50", "  write p50", "ms"),
   lower("p99", "  write p99", "ms"),
@@ -53,8 +54,6 @@ interface Run {
 interface Phase {
   readonly name: string;
   readonly rows: readonly Row[];
-  /** Whether the phase measures members that have just started. All other phases follow the warm-up. */
-  readonly isCold?: true;
   /** Returns the results, keyed like `rows`. They are read after the load stops, so watch lag includes late events. */
   measure(run: Run): Promise<Readonly<Record<string, number>>>;
 }
@@ -68,8 +67,7 @@ function intervalRows(title: string, goals: Partial<Interval>): Row[] {
 
 const firstMinute: Phase = {
   name: "first-minute",
-  isCold: true,
-  rows: intervalRows("50/s, 300 pods, first minute", { cpu: 1, p99: 1.2, resident: 2.2 }),
+  rows: intervalRows("50/s, 300 pods, first minute", { cpu: 0.8, p99: 1.2, resident: 1.3, anonymous: 1 }),
   measure: ({ load, members, options }) => measureInterval(load, members.servers, options.firstMinuteMs),
 };
 
@@ -82,7 +80,7 @@ async function changeRate({ load, options }: Run, perSecond: number): Promise<vo
 function steady(name: string, title: string, perSecond: number, goals: Partial<Interval>): Phase {
   return {
     name,
-    rows: intervalRows(`${title}, warm`, goals),
+    rows: intervalRows(title, goals),
     async measure(run) {
       await changeRate(run, perSecond);
       return await measureInterval(run.load, run.members.servers, run.options.durationMs);
@@ -108,7 +106,7 @@ const rollingRestart: Phase = {
   },
 };
 
-/** Runs the phases one after the other on one cluster, so that they share a warm-up. */
+/** Runs the phases one after the other on one cluster. */
 function inOneCluster(
   name: string,
   variant: { readonly pods?: number; readonly syncDelayMs?: number },
@@ -125,15 +123,8 @@ function inOneCluster(
       const pods = bench.objects ?? options.pods;
       using load = await ControlPlaneLoad.start(members, { ...options, pods, perSecond: 50 });
       const measured = new Map<string, Readonly<Record<string, number>>>();
-      let isWarm = false;
-      for (const phase of phases.filter(({ name }) => bench.runs(name))) {
-        if (!phase.isCold && !isWarm) {
-          const writes = options.warmUpWrites[members.servers[0]!.kind];
-          await Promise.all([load.warmUp(writes), load.run(options.settleMs)]);
-          isWarm = true;
-        }
+      for (const phase of phases.filter(({ name }) => bench.runs(name)))
         measured.set(phase.name, await phase.measure({ load, members, options }));
-      }
       await load.finish();
       const entries = [...measured].flatMap(([phase, values]) =>
         Object.entries(values).map(([key, value]) => [`${phase} ${key}`, value]),
@@ -153,6 +144,29 @@ const coldStart: Scenario = {
     using load = await ControlPlaneLoad.start(await startMembers(bench), options);
     await load.finish();
     return outcomeOf({ time: performance.now() - startedAtMs });
+  },
+};
+
+const lastJitRelease = "0.6.0";
+
+/** Checks that compiling ahead of time costs no peak throughput. Only the release gets a warm-up. */
+const againstWarmJit: Scenario = {
+  name: "against-warm-jit",
+  pairs: 3,
+  against: lastJitRelease,
+  rows: [
+    higher("rate", `128 in flight, ${lastJitRelease} after a warm-up: writes`, "/s", 1),
+    lower("cpu", "  CPU per write, three members", "us"),
+  ],
+  async run(bench) {
+    const options = bench.quick ? quick : full;
+    const members = await startMembers(bench);
+    const isRelease = members.servers[0]!.command[0] === ensureReleased(lastJitRelease);
+    using load = await ControlPlaneLoad.start(members, { ...options, perSecond: Infinity });
+    await Promise.all([load.run(options.settleMs), load.runWrites(isRelease ? options.jitWarmUpWrites : 0)]);
+    const { rate, cpu } = await measureInterval(load, members.servers, options.durationMs);
+    await load.finish();
+    return outcomeOf({ rate, cpu });
   },
 };
 
@@ -183,19 +197,25 @@ const readsAndMaintenance: Scenario = {
 
 export const controlPlaneScenarios: readonly Scenario[] = [
   inOneCluster("heavy-load", {}, [
-    steady("saturated", "128 in flight", Infinity, { rate: 2, cpu: 0.5, p99: 1, written: 0.7, lagP99: 1.2 }),
+    steady("saturated", "128 in flight", Infinity, {
+      rate: 2,
+      cpu: 0.5,
+      p99: 1,
+      written: 0.7,
+      lagP99: 1.2,
+      resident: 0.75,
+    }),
     steady("steady-500", "500/s", 500, { cpu: 0.8 }),
     rollingRestart,
   ]),
-  inOneCluster("light-load", { pods: 300 }, [
-    firstMinute,
-    steady("steady-50", "50/s, 300 pods", 50, { cpu: 1, p99: 1 }),
-  ]),
+  inOneCluster("light-load", { pods: 300 }, [firstMinute]),
   inOneCluster("slow-disk", { syncDelayMs: 5 }, [
     steady("slow-syncs", "500/s, syncs of 5 ms", 500, { p50: 0.33, p99: 0.45 }),
   ]),
   coldStart,
   ...busyMachineScenarios,
   realApiServerScenario,
+  ctlGetScenario,
+  againstWarmJit,
   readsAndMaintenance,
 ];

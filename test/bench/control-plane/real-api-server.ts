@@ -119,7 +119,7 @@ export const realApiServerScenario: Scenario = {
   name: "real-api-server",
   pairs: 3,
   rows: [
-    lower("cpu", "real API server, 1,000 pods written three times: CPU per write", "us"),
+    lower("cpu", "real API server, 1,000 pods written three times: CPU per write", "us", 0.9),
     lower("memory", "  resident memory", "MB"),
     lower("written", "  written per write", "B"),
     higher("rate", `  writes, of ${writesPerSecond} offered`, "/s"),

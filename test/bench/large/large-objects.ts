@@ -115,7 +115,6 @@ export async function allPhases(sample: Sample): Promise<void> {
     record("compacted-size", (await databaseBytes(server, signal)) / 1e6);
     record("memory", memoryBytes(server.pid, "RssAnon") / 1e6);
   }
-  // A process's first compaction includes compiling the code for it.
   if (bench.runs("second-compaction")) {
     await client.write([server], signal, 2, 3);
     await deferredCost([server], signal);

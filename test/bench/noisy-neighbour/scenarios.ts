@@ -246,8 +246,7 @@ const uncontendedLoads = {
 
 /** One flow saturates one member. Runs with and without scheduling alternate, and the median ratio counts. */
 async function uncontendedCost(bench: Bench): Promise<Outcome> {
-  // The runtime compiles for about three seconds, and that varies by more than the scheduler costs.
-  const time = bench.quick ? "--duration 200ms" : "--warm-up 4s --duration 3s";
+  const time = bench.quick ? "--duration 200ms" : "--duration 7s";
   const failures: string[] = [];
   const cpuOf = (flags: readonly string[]) =>
     withCluster(bench.startCluster(flags, 1), async ({ members }) => {
