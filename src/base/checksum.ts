@@ -4,7 +4,8 @@
  */
 
 /** Sixteen tables of 256 entries in one array. Table k gives the checksum of a byte followed by k zero bytes. */
-const tables = buildTables();
+const tables = new Int32Array(16 * 256);
+fillTables();
 
 /**
  * Shorter arrays are read without a `DataView`, because creating one would make the runtime move their bytes off the
@@ -12,20 +13,18 @@ const tables = buildTables();
  */
 const wordwiseBytesMin = 1_024;
 
-function buildTables(): Int32Array {
-  const built = new Int32Array(16 * 256);
+function fillTables(): void {
   for (let byte = 0; byte < 256; byte++) {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0x82f63b78 : crc >>> 1;
-    built[byte] = crc;
+    tables[byte] = crc;
   }
   for (let table = 1; table < 16; table++) {
     for (let byte = 0; byte < 256; byte++) {
-      const before = built[(table - 1) * 256 + byte]!;
-      built[table * 256 + byte] = built[before & 0xff]! ^ (before >>> 8);
+      const before = tables[(table - 1) * 256 + byte]!;
+      tables[table * 256 + byte] = tables[before & 0xff]! ^ (before >>> 8);
     }
   }
-  return built;
 }
 
 /**
@@ -55,24 +54,31 @@ export function crc32c(bytes: Uint8Array, crc = 0): number {
 function addWords(view: DataView, length: number, before: number): number {
   let state = before;
   for (let at = 0; at < length; at += 16) {
-    // Only the last term depends on the previous iteration, so the CPU can start the other lookups early.
+    const first = view.getInt32(at, true) ^ state;
+    const second = view.getInt32(at + 4, true) | 0;
+    const third = view.getInt32(at + 8, true) | 0;
+    const fourth = view.getInt32(at + 12, true) | 0;
+    // Only `first` depends on the previous iteration, so the CPU can start the other lookups early. They are written
+    // out because the AOT compiler does not inline a function of this size.
     state =
-      termOf(view.getInt32(at + 12, true), 0) ^
-      termOf(view.getInt32(at + 8, true), 1024) ^
-      termOf(view.getInt32(at + 4, true), 2048) ^
-      termOf(view.getInt32(at, true) ^ state, 3072);
+      tables[768 + (fourth & 0xff)]! ^
+      tables[512 + ((fourth >>> 8) & 0xff)]! ^
+      tables[256 + ((fourth >>> 16) & 0xff)]! ^
+      tables[fourth >>> 24]! ^
+      tables[1792 + (third & 0xff)]! ^
+      tables[1536 + ((third >>> 8) & 0xff)]! ^
+      tables[1280 + ((third >>> 16) & 0xff)]! ^
+      tables[1024 + (third >>> 24)]! ^
+      tables[2816 + (second & 0xff)]! ^
+      tables[2560 + ((second >>> 8) & 0xff)]! ^
+      tables[2304 + ((second >>> 16) & 0xff)]! ^
+      tables[2048 + (second >>> 24)]! ^
+      tables[3840 + (first & 0xff)]! ^
+      tables[3584 + ((first >>> 8) & 0xff)]! ^
+      tables[3328 + ((first >>> 16) & 0xff)]! ^
+      tables[3072 + (first >>> 24)]!;
   }
   return state;
-}
-
-/** Looks up the four bytes of a word in the four tables that begin at `first`. */
-function termOf(word: number, first: number): number {
-  return (
-    tables[first + 768 + (word & 0xff)]! ^
-    tables[first + 512 + ((word >>> 8) & 0xff)]! ^
-    tables[first + 256 + ((word >>> 16) & 0xff)]! ^
-    tables[first + (word >>> 24)]!
-  );
 }
 
 const polynomial = 0x82f63b78;

@@ -13,6 +13,9 @@
  * common in digests and ids. The first byte is the number of digits divided by 8. Each further byte holds two digits.
  *
  * Numbers are little-endian. This format is stored in databases and must not change.
+ *
+ * Positions and lengths are truncated with `| 0` wherever they are computed. That never changes a value, but proves to
+ * the AOT compiler that it is a 32-bit integer. Otherwise it would use floating-point arithmetic, at half the speed.
  */
 
 /** The longest value that can be compressed. Compressing a value of this size takes about 10 ms. */
@@ -40,7 +43,7 @@ const hexBytesMax = 8 * 255;
 const paddingBytes = 32;
 
 /**
- * With fixed buffers, the JIT compiler can drop most checks, and no `DataView` has to be created for each value. Pages
+ * With fixed buffers, the compiler can drop most checks, and no `DataView` has to be created for each value. Pages
  * that are never touched use no memory.
  */
 const input = new Uint8Array(plainBytesMax + paddingBytes);
@@ -94,12 +97,12 @@ function matchLength(at: number, words: DataView, from: number, bytesMax: number
   while (length < bytesMax) {
     const low = inputWords.getInt32((at + length) | 0, true) ^ words.getInt32((from + length) | 0, true);
     if (low !== 0) {
-      length += (31 - Math.clz32(low & -low)) >> 3;
+      length = (length + ((31 - Math.clz32(low & -low)) >> 3)) | 0;
       break;
     }
     length = (length + 4) | 0;
   }
-  return length < bytesMax ? length : bytesMax;
+  return (length < bytesMax ? length : bytesMax) | 0;
 }
 
 /** Copies to the output, and may write up to 15 bytes too many. */
@@ -124,11 +127,11 @@ function isHex(word: number): boolean {
 
 /** The number of hexadecimal digits at `at` of the input, in whole groups. */
 function hexLength(at: number, to: number): number {
-  const end = Math.min(to, at + hexBytesMax) - 8;
+  const end = (Math.min(to, at + hexBytesMax) - 8) | 0;
   let next = at;
   while (next <= end && isHex(inputWords.getInt32(next, true)) && isHex(inputWords.getInt32(next + 4, true)))
-    next += 8;
-  return next - at;
+    next = (next + 8) | 0;
+  return (next - at) | 0;
 }
 
 /**
@@ -159,16 +162,17 @@ function digitsOf(nibbles: number): number {
   return (nibbles + 0x30303030 + Math.imul(((nibbles + 0x06060606) >> 4) & 0x01010101, 39)) | 0;
 }
 
-/** Writes a token and its literals at `to`, and returns the position after them. */
-function writeLiterals(source: number, from: number, count: number, to: number): number {
+/** Writes a token and the literals `input[from, end)` at `to`, and returns the position after them. */
+function writeLiterals(source: number, from: number, end: number, to: number): number {
+  const count = (end - from) | 0;
   let at = to + 1;
   if (count < manyLiterals) output[to] = (source << 6) | count;
   else {
     outputWords.setInt32(to, (count << 8) | (source << 6) | manyLiterals, true);
     at += 3;
   }
-  copy(inputWords, from, at, count);
-  return at + count;
+  copy(inputWords, from, at | 0, count);
+  return (at + count) | 0;
 }
 
 /** The maximum size of a sequence, not counting its literals. */
@@ -191,9 +195,9 @@ export function compress(
     earlier.fill(0);
     earlierBase = 1;
   }
-  const base = earlierBase;
+  const base = earlierBase | 0;
   earlierBase += to;
-  const length = compressInput(from, to, dictionary, base, Math.min(bytesMax, plainBytesMax) | 0);
+  const length = compressInput(from | 0, to | 0, dictionary, base, Math.min(bytesMax, plainBytesMax) | 0);
   return length < 0 ? undefined : output.subarray(0, length);
 }
 
@@ -204,7 +208,8 @@ function compressInput(
   base: number,
   bytesMax: number,
 ): number {
-  const { words, positions, length: dictionaryBytes } = dictionary;
+  const { words, positions } = dictionary;
+  const dictionaryBytes = dictionary.length | 0;
   let written = 0;
   let literalsAt = from;
   /** Adding `shift` to an input position gives the dictionary position of an aligned match. */
@@ -214,16 +219,16 @@ function compressInput(
     const low = inputWords.getInt32(at, true);
     const high = inputWords.getInt32(at + 4, true);
     const hash = gramHash(low, high);
-    const room = Math.min(to - at, matchBytesMax);
+    const room = Math.min((to - at) | 0, matchBytesMax);
     let source = alignedSource;
-    let position = at + shift;
+    let position = (at + shift) | 0;
     let length = 0;
     if (position < dictionaryBytes && words.getInt32(position, true) === low)
-      length = matchLength(at, words, position, Math.min(room, dictionaryBytes - position));
+      length = matchLength(at, words, position, Math.min(room, (dictionaryBytes - position) | 0));
     if (length < 16) {
-      const found = positions[hash >>> (32 - dictionaryHashBits)]!;
+      const found = positions[hash >>> (32 - dictionaryHashBits)]! | 0;
       if (words.getInt32(found, true) === low) {
-        const foundBytes = matchLength(at, words, found, Math.min(room, dictionaryBytes - found));
+        const foundBytes = matchLength(at, words, found, Math.min(room, (dictionaryBytes - found) | 0));
         if (foundBytes > length + 2) {
           source = dictionarySource;
           position = found;
@@ -231,7 +236,7 @@ function compressInput(
         }
       }
       const slot = hash >>> (32 - earlierHashBits);
-      const before = earlier[slot]! - base;
+      const before = (earlier[slot]! - base) | 0;
       earlier[slot] = at + base;
       if (before >= from && at - before <= distanceMax && inputWords.getInt32(before, true) === low) {
         const foundBytes = matchLength(at, inputWords, before, room);
@@ -246,15 +251,16 @@ function compressInput(
       const digits = isHex(low) && isHex(high) ? hexLength(at, to) : 0;
       if (digits < hexBytesMin) {
         // Skip further ahead the longer nothing matches, so that incompressible data costs little time.
-        at += 2 + (misses++ >> 2);
+        at = (at + 2 + (misses >> 2)) | 0;
+        misses = (misses + 1) | 0;
         continue;
       }
       if (written + at - literalsAt + (digits >> 1) + sequenceBytesMax > bytesMax) return -1;
-      written = writeLiterals(endSource, literalsAt, at - literalsAt, written);
-      output[written++] = digits >> 3;
-      packHex(at, digits, written);
-      written += digits >> 1;
-      literalsAt = at += digits;
+      written = writeLiterals(endSource, literalsAt, at, written);
+      output[written] = digits >> 3;
+      packHex(at, digits, (written + 1) | 0);
+      written = (written + 1 + (digits >> 1)) | 0;
+      literalsAt = at = (at + digits) | 0;
       misses = 0;
       continue;
     }
@@ -266,24 +272,25 @@ function compressInput(
       length < matchBytesMax &&
       input[at - 1] === matched.getUint8(position - 1)
     ) {
-      at--;
-      position--;
-      length++;
+      at = (at - 1) | 0;
+      position = (position - 1) | 0;
+      length = (length + 1) | 0;
     }
     if (written + at - literalsAt + sequenceBytesMax > bytesMax) return -1;
-    written = writeLiterals(source, literalsAt, at - literalsAt, written);
-    output[written++] = length - matchBytesMin;
+    written = writeLiterals(source, literalsAt, at, written);
+    output[written] = length - matchBytesMin;
+    written = (written + 1) | 0;
     if (source !== alignedSource) {
       outputWords.setUint16(written, source === earlierSource ? at - position : position, true);
-      written += 2;
+      written = (written + 2) | 0;
     }
-    if (source === dictionarySource) shift = position - at;
-    at += length;
+    if (source === dictionarySource) shift = (position - at) | 0;
+    at = (at + length) | 0;
     literalsAt = at;
     misses = 0;
   }
   if (written + to - literalsAt + sequenceBytesMax > bytesMax) return -1;
-  return writeLiterals(endSource, literalsAt, to - literalsAt, written);
+  return writeLiterals(endSource, literalsAt, to, written);
 }
 
 /**
@@ -302,7 +309,7 @@ export function decompress(
   const allBytes = headBytes + plainBytes + tailBytes;
   if (bytes.length > plainBytesMax || !(plainBytes >= 0 && allBytes <= plainBytesMax)) return undefined;
   input.set(bytes);
-  return decompressInput(from, bytes.length, dictionary, headBytes | 0, (headBytes + plainBytes) | 0)
+  return decompressInput(from | 0, bytes.length | 0, dictionary, headBytes | 0, (headBytes + plainBytes) | 0)
     ? new Uint8Array(outputBuffer, 0, allBytes)
     : undefined;
 }
@@ -315,50 +322,53 @@ function decompressInput(
   start: number,
   end: number,
 ): boolean {
-  const { words, length: dictionaryBytes } = dictionary;
+  const { words } = dictionary;
+  const dictionaryBytes = dictionary.length | 0;
   let written = start;
   let shift = -start | 0;
   for (let at = from; at < to;) {
-    const token = input[at]!;
+    const token = input[at]! | 0;
     const source = token >> 6;
     let literals = token & manyLiterals;
     if (literals === manyLiterals) {
       literals = inputWords.getInt32(at, true) >>> 8;
-      at += 3;
+      at = (at + 3) | 0;
     }
-    at++;
+    at = (at + 1) | 0;
     if (at + literals > to || written + literals > end) return false;
     copy(inputWords, at, written, literals);
-    at += literals;
-    written += literals;
+    at = (at + literals) | 0;
+    written = (written + literals) | 0;
     if (source === endSource) {
       if (at === to) return written === end;
-      const digits = input[at++]! << 3;
+      const digits = input[at]! << 3;
+      at = (at + 1) | 0;
       if (at + (digits >> 1) > to || written + digits > end) return false;
       unpackHex(at, digits, written);
-      at += digits >> 1;
-      written += digits;
+      at = (at + (digits >> 1)) | 0;
+      written = (written + digits) | 0;
       continue;
     }
-    const length = input[at++]! + matchBytesMin;
+    const length = (input[at]! + matchBytesMin) | 0;
+    at = (at + 1) | 0;
     if (written + length > end) return false;
     if (source === earlierSource) {
-      const distance = inputWords.getUint16(at, true);
-      at += 2;
+      const distance = inputWords.getUint16(at, true) | 0;
+      at = (at + 2) | 0;
       if (distance === 0 || distance > written - start) return false;
       // The source may overlap the target. Copying by words is safe only if each word is fully written before it is
       // read.
-      if (distance >= 4) copy(outputWords, written - distance, written, length);
+      if (distance >= 4) copy(outputWords, (written - distance) | 0, written, length);
       else for (let i = written; i < written + length; i++) output[i] = output[i - distance]!;
     } else {
       if (source === dictionarySource) {
-        shift = inputWords.getUint16(at, true) - written;
-        at += 2;
+        shift = (inputWords.getUint16(at, true) - written) | 0;
+        at = (at + 2) | 0;
       }
       if (written + shift + length > dictionaryBytes) return false;
-      copy(words, written + shift, written, length);
+      copy(words, (written + shift) | 0, written, length);
     }
-    written += length;
+    written = (written + length) | 0;
   }
   return false;
 }
