@@ -69,7 +69,7 @@ async function alterLog(folder: string, from: string, to: string): Promise<void>
 test("a replay that differs keeps backups unhealthy until a verification passes, and a trial finds it", async () => {
   const folder = scratchDir("trial");
   const calendar = new Calendar(scratchDir("calendar"));
-  const server = await startKeelson({ flags: flagsFor(folder), env: calendar.env });
+  const server = await startKeelson({ flags: flagsFor(folder), ...calendar.startOptions() });
   try {
     const api = new RestoreClient(server.url);
     const status = () => runCommand(server.url, ["backup", "status"]);
@@ -100,7 +100,7 @@ test("the member with the identity runs the daily trial, under any leader", asyn
   const [identity, keyFile] = [generateIdentity(), join(folder, "key.txt")];
   writeFileSync(keyFile, identity.text, { mode: 0o600 });
   const flags = [...flagsFor(join(folder, "backups")), `--backup-recipient=${identity.recipient}`];
-  const cluster = await startCluster({ size: 3, flags, env: calendar.env });
+  const cluster = await startCluster({ size: 3, flags, ...calendar.startOptions() });
   try {
     const first = await cluster.leader();
     const url = first.clientUrl;
@@ -132,7 +132,7 @@ test("a member that does not respond is not said to lack the identity", async ()
   const folder = scratchDir("trial-silent");
   const calendar = new Calendar(folder);
   const flags = [...flagsFor(join(folder, "backups")), `--backup-recipient=${generateIdentity().recipient}`];
-  const cluster = await startCluster({ size: 3, flags, env: calendar.env });
+  const cluster = await startCluster({ size: 3, flags, ...calendar.startOptions() });
   try {
     const leader = await cluster.leader();
     await untilBackedUp(leader.clientUrl);

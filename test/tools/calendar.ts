@@ -1,20 +1,20 @@
-/** Lets days pass at once for the processes that are started with {@link Calendar.env}, including released executables. */
+/** Lets days pass at once for the processes that are started with {@link Calendar.startOptions}. */
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { type Preloaded, preloaded } from "./preloading";
 
 export class Calendar {
-  readonly env: Readonly<Record<string, string>>;
   readonly #file: string;
   #skippedMs = 0;
   #confirmedMs = 0;
 
   constructor(directory: string) {
     this.#file = join(directory, "skipped-time");
-    this.env = {
-      LEAP_FILE: this.#file,
-      BUN_OPTIONS: `--preload=${join(import.meta.dir, "leaping-clock.ts")}`,
-    };
     this.leap(0);
+  }
+
+  startOptions({ executable, env } = preloaded()): Pick<Preloaded, "executable" | "env"> {
+    return { executable, env: { ...env, LEAP_FILE: this.#file } };
   }
 
   /** No process has a later time. */

@@ -1,6 +1,7 @@
 /** Provides the executable. It is what users run, and starts with a third of the CPU time that the sources need. */
 import { chmodSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
+import type { Compiler } from "../../src/release/compile";
 import { progress, runToEnd } from "./install";
 import { isQuickLevel } from "./level";
 import { scratchDir } from "./server";
@@ -13,4 +14,18 @@ export function buildExecutable(): string {
   const executable = join(folder, "keelson");
   progress(runToEnd([process.execPath, "src/build.ts", "--outfile", executable]).trim());
   return executable;
+}
+
+/** Compiles another entry point with the options of the product, and returns the executable. */
+export function compileProgram(entry: string, compiler: Compiler): string {
+  const executable = join(scratchDir("executable"), "keelson");
+  progress(`compiling ${basename(entry)} (${compiler.toUpperCase()})`);
+  runToEnd([process.execPath, "test/tools/compile-program.ts", entry, executable, compiler]);
+  return executable;
+}
+
+/** Returns the build that an executable reports. Releases up to 0.6.0 report none. */
+export function compilerOf(executable: string): Compiler | undefined {
+  const name = /^Compiler: (AOT|JIT)$/m.exec(runToEnd([executable, "--version"]))?.[1];
+  return name?.toLowerCase() as Compiler | undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * Preloaded into a process by `calendar.ts`. The file LEAP_FILE has the milliseconds that have been skipped so far.
+ * Preloaded into a process by `preloading.ts`. The file LEAP_FILE has the milliseconds that `calendar.ts` has skipped.
  * Unlike with `shifted-clock.ts`, the monotonic clock and long timers follow, so a member sees that time has passed and
  * not that its clock is wrong.
  */
@@ -41,4 +41,5 @@ function install(file: string): void {
   Object.assign(globalThis, { setTimeout: start, clearTimeout: cancel });
 }
 
-install(process.env["LEAP_FILE"]!);
+const leapFile = process.env["LEAP_FILE"];
+if (leapFile !== undefined) install(leapFile);

@@ -6,6 +6,7 @@ export const checkNames = [
   "linearizable history",
   "acknowledged writes kept",
   "members agree",
+  "AOT and JIT members agree",
   "state after a recovery",
   "state after a migration",
   "removed access stays removed",

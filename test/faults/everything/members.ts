@@ -6,6 +6,7 @@ import { readiness } from "../../tools/managed-cluster";
 import { freePorts, type Server } from "../../tools/server";
 import { Network } from "../network";
 import type { Endpoint } from "../recorder";
+import type { Builds } from "./builds";
 import type { Destinations } from "./destinations";
 import type { Journal } from "./journal";
 import type { Secrets } from "./secrets";
@@ -104,15 +105,11 @@ export class Members {
     private readonly journal: Journal,
     private readonly secrets: Secrets,
     private readonly destinations: Destinations,
-    calendar: Calendar,
+    private readonly calendar: Calendar,
+    readonly builds: Builds,
   ) {
     const advertisePeerUrl = (position: number): string => `https://127.0.0.1:${this.#peerPorts[position]}`;
-    const { env: faultsEnv, preload } = destinations.directoryFaults;
-    const env = {
-      ...calendar.env,
-      ...faultsEnv,
-      BUN_OPTIONS: `${calendar.env["BUN_OPTIONS"]} --preload=${preload}`,
-    };
+    const { env } = destinations.directoryFaults;
     this.#cluster = new Cluster({ size: 0, kind: "keelson", directory, advertisePeerUrl, env });
   }
 
@@ -181,7 +178,8 @@ export class Members {
 
   /** Starts the process with the current settings, without waiting. An exit is a problem, unless `mayExit` is set. */
   async launch(member: ClusterMember, flags: readonly string[] = [], mayExit = false): Promise<Server> {
-    this.journal.note(`start ${member.name} ${flags.join(" ")}`);
+    const build = this.builds.of(member);
+    this.journal.note(`start ${member.name} (${build.compiler ?? "jit"}) ${flags.join(" ")}`);
     this.journal.count("process starts");
     if (this.secrets.masterKey === undefined) this.wasPlain.add(member);
     const { peers, size } = this.discovery.get(member)!;
@@ -208,11 +206,13 @@ export class Members {
       ...this.destinations.flags(),
     ].filter((flag) => !(this.unmanaged.has(member) && /^--(?:peers=|cluster-)/.test(flag)));
     const wrapper = hostName !== undefined && canSetHostName() ? underHostName(hostName) : [];
+    const { executable, env } = this.calendar.startOptions(build);
     const server = await member.launch({
+      executable,
       begin,
       flags,
       wrapper,
-      env: { TMPDIR: temporaryDirectory(member) },
+      env: { ...env, TMPDIR: temporaryDirectory(member) },
     });
     void server.exit().then((status) => {
       if (mayExit || this.#expectedExits.has(server)) return;

@@ -80,10 +80,11 @@ export class Operator {
 
   /** The variables that configure the tests are not passed to the command. */
   #spawn(args: readonly string[], { input, env, link }: RunOptions = {}) {
-    const [executable, ...words] = keelsonCommand();
+    const tested = this.calendar.startOptions(this.members.builds.all[0]);
+    const [executable, ...words] = keelsonCommand(tested.executable);
     return Bun.spawn([resolve(executable!), ...words, ...args], {
       ...(link && { argv0: link }),
-      env: { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"], ...this.calendar.env, ...env },
+      env: { PATH: process.env["PATH"], TMPDIR: process.env["TMPDIR"], ...tested.env, ...env },
       cwd: this.directory,
       stdin: input === undefined ? "ignore" : new Blob([input]),
       stderr: "pipe",

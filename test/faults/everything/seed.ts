@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { messageOf } from "../../../src/base/errors";
 import { scratchDir } from "../../tools/server";
 import { actionNames, actions } from "./actions/all";
+import { Builds, ensureBuilds } from "./builds";
 import { Journal } from "./journal";
 import { planOf } from "./plan";
 import { World } from "./world";
@@ -30,6 +31,8 @@ const graceSeconds = 200;
 const openingSeconds = 100;
 
 export async function runSeed(seed: number, options: SeedOptions): Promise<SeedResult> {
+  // Compiling comes first, so that it does not count against the time limit.
+  const builds = new Builds(ensureBuilds(), seed);
   const directory = scratchDir(`everything-${seed}`);
   const { opening, further } =
     options.actions === undefined ? planOf(seed, actionNames) : { opening: options.actions, further: [] };
@@ -38,7 +41,7 @@ export async function runSeed(seed: number, options: SeedOptions): Promise<SeedR
     join(directory, "journal.log"),
     1000 * (options.seconds + graceSeconds + extraSeconds),
   );
-  const world = new World(directory, journal, seed);
+  const world = new World(directory, journal, seed, builds);
   world.weather.reachesOutside = !options.isOutsideCalm;
   const plan = [...opening, ...further];
   const started: string[] = [];

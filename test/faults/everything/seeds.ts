@@ -5,6 +5,7 @@ import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
 import { ensureEarlierRelease } from "./actions/upgrades";
+import { ensureBuilds } from "./builds";
 import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
 import { dependencies, hitName, troubleKinds } from "./outside/trouble";
@@ -22,6 +23,7 @@ export async function runSeeds(
   kmsPluginTool.ensure();
   await ensureEtcd();
   ensureEarlierRelease();
+  ensureBuilds();
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),

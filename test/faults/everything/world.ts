@@ -8,6 +8,7 @@ import { compareMembers } from "../../check/members";
 import { Calendar } from "../../tools/calendar";
 import type { ClusterMember } from "../../tools/cluster";
 import { GrpcClient } from "../../tools/grpc-client";
+import type { Builds } from "./builds";
 import { Alarms, type WatchedCondition } from "./checks/alarms";
 import { Anonymous } from "./checks/anonymous";
 import { BackupAge } from "./checks/backup-age";
@@ -66,6 +67,7 @@ export class World {
     readonly directory: string,
     readonly journal: Journal,
     readonly seed: number,
+    builds: Builds,
   ) {
     const rngFor = (stream: number): SeededRng => new SeededRng(seed).fork(stream);
     this.rng = rngFor(1);
@@ -73,7 +75,7 @@ export class World {
     const outside = (this.outside = newOutside(journal, rngFor(8)));
     const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar, outside));
     const destinations = (this.destinations = new Destinations(directory, secrets, outside));
-    const members = (this.members = new Members(directory, journal, secrets, destinations, calendar));
+    const members = (this.members = new Members(directory, journal, secrets, destinations, calendar, builds));
     const operator = (this.operator = new Operator(
       directory,
       journal,

@@ -1,11 +1,13 @@
 /** Days and a year pass between a backup and its restore. */
 import { dayMs } from "../../../../src/base/text/duration";
+import { checkBuildsCompared } from "../checks/builds";
 import { LongReplay } from "../checks/long-replay";
 import { type JobName, periodicJobs } from "../checks/periodic-jobs";
 import { markedValue, pick } from "../draw";
 import { operatorPrefix } from "../epoch";
 import { retainedRevisions } from "../members";
 import type { Action, World } from "../world";
+import { mixBuilds } from "./builds";
 
 const prefix = `${operatorPrefix}timed/`;
 const dailyJobs: readonly JobName[] = [
@@ -58,6 +60,7 @@ async function pass(world: World, replay: LongReplay, days: number, jobs: readon
       throw new Error([...missing].join(", "));
     });
     confirm();
+    checkBuildsCompared(world);
     tenant.forgetCharges();
   });
 }
@@ -81,6 +84,7 @@ export const age: Action = {
   isCalm: true,
   async run(world) {
     const { journal, members, operator, schedule, secrets, rng } = world;
+    await mixBuilds(world);
     const headers = { "idempotency-key": crypto.randomUUID() };
     const putOnce = () =>
       journal.until("an idempotent write succeeds", () =>

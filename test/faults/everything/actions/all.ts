@@ -4,6 +4,7 @@ import * as absent from "./absent-members";
 import { withdrawAccess } from "./access";
 import { age } from "./aging";
 import * as backups from "./backups";
+import { switchBuild } from "./builds";
 import * as bulk from "./bulk";
 import { migrateCorruptSource } from "./corrupt-source";
 import { editByHand } from "./edits";
@@ -128,6 +129,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "upgrade-with-outdated-file": upgrades.upgradeWithOutdatedFile,
   "roll-back-file-after-upgrade": upgrades.rollBackFileAfterUpgrade,
   "upgrade-after-force": upgrades.upgradeAfterForce,
+  "switch-build": switchBuild,
 };
 
 export const actionNames = Object.keys(actions);

@@ -1,5 +1,5 @@
 /**
- * Preloaded into the members by `directory.ts`, and active only in the helper process of `destination/folder-helper.ts`.
+ * Preloaded into the members by `tools/preloading.ts`, and active only in the helper process of `destination/folder-helper.ts`.
  * Each operation is carried out, and its response is then delayed, changed or lost, as on a network file system.
  */
 import { existsSync } from "node:fs";
@@ -67,5 +67,6 @@ function install(socket: string, flag: string): void {
   });
 }
 
-if (process.argv.includes("__backup-folder"))
-  install(process.env["DIRECTORY_FAULTS_SOCKET"]!, process.env["DIRECTORY_FAULTS_FLAG"]!);
+const faultsSocket = process.env["DIRECTORY_FAULTS_SOCKET"];
+if (faultsSocket !== undefined && process.argv.includes("__backup-folder"))
+  install(faultsSocket, process.env["DIRECTORY_FAULTS_FLAG"]!);

@@ -8,7 +8,6 @@ import type { Trouble } from "./trouble";
 export class DirectoryFaults {
   /** For the members, whose helper processes inherit it. */
   readonly env: Readonly<Record<string, string>>;
-  readonly preload = join(import.meta.dir, "directory-preload.ts");
   readonly #server;
 
   constructor(trouble: Trouble, folder: string, scratch: string) {
