@@ -121,8 +121,10 @@ const files = testFiles(suite, filters);
 // A filter that selects nothing must not look like a success.
 const unmatched = filters.filter((filter) => testFiles(suite, [filter]).length === 0).length;
 const { unit = [], system = [] } = Object.groupBy(files, (file) => (isSystemFile(file) ? "system" : "unit"));
-// The simulator needs nothing, and the outside suites build their own programs.
-const needsTools = system.some((file) => !startsWithAny(file, ["test/sim/", "test/conformance/"]));
+// The tests of the simulator and the compiler need nothing, and the outside suites build their own programs.
+const needsTools = system.some(
+  (file) => !startsWithAny(file, ["test/sim/", "test/compiler/", "test/conformance/"]),
+);
 if (needsTools) console.log(`${systemPlan(system, level === "full")}\n`);
 if (values.plan) {
   for (const file of files) console.log(file);
@@ -132,7 +134,9 @@ if (values.plan) {
 if (needsTools && !selectsPaths) installSystemTools(system, level === "full");
 
 // Without an executable, the tests start members from the sources.
-const needsExecutable = system.length > 0 || (level !== "quick" && !selectsPaths);
+const needsExecutable =
+  system.some((file) => !file.startsWith("test/compiler/")) ||
+  (unit.length > 0 && level !== "quick" && !selectsPaths);
 if (needsExecutable) process.env["KEELSON_BINARY"] ??= buildExecutable();
 
 const total = emptyTally();

@@ -23,6 +23,7 @@ jobs:
           [
             unit,
             simulator,
+            compiler,
             compat,
             console,
             faults,

@@ -23,6 +23,7 @@ import { FileDecoder, headerBytes } from "../../src/storage/encryption/sealed-fi
 import { graftState, type RestoreEntry } from "../../src/state/restore/graft";
 import { StateMachine } from "../../src/state/state-machine";
 import { adoptStateDatabase } from "../../src/storage/sqlite";
+import { recordRows } from "./contents";
 import { type SimulatedDisk } from "./disk";
 
 const scrubBatchRows = 100;
@@ -142,7 +143,11 @@ export class SimulatedDatabases {
   dispose(): void {
     const entries = [...this.#entries.values()];
     this.#entries.clear();
-    for (const { database } of entries) database?.close();
+    for (const { database } of entries) {
+      if (database === undefined) continue;
+      recordRows(database);
+      database.close();
+    }
   }
 
   /** Whether the file from which the database was opened still has the same content. */

@@ -9,6 +9,7 @@
 import { basename, dirname } from "node:path";
 import type { Disk, DiskFile } from "../../src/base/ports";
 import type { Rng } from "../../src/base/rng";
+import { recordWrite } from "./contents";
 
 const sectorBytes = 512;
 const growthMax = 1024 ** 2;
@@ -358,6 +359,7 @@ export class SimulatedDisk implements Disk {
           throw errno("ENOSPC", "no space left on the simulated disk");
         }
       }
+      if (operation.kind === "write") recordWrite(operation.bytes);
       inode.current.apply(operation);
       inode.unsynced.push(operation);
       this.#afterStep();

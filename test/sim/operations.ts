@@ -29,6 +29,7 @@ import type { Rng } from "../../src/base/rng";
 import { type Call, decodeAnswer } from "../../src/api/call";
 import type { EncodedMessage } from "../../src/proto/encoded-message";
 import { sameRecords, txnDifference } from "./compare";
+import { recordResponse } from "./contents";
 import type { SimulatedHost } from "./host";
 import { renewOnce } from "./client-streams";
 import type { OperationKind, WorkloadOptions } from "./options";
@@ -399,6 +400,7 @@ export class Operations {
       (answer) => {
         operation.state = "done";
         this.#settled(operation, { answer });
+        recordResponse(answer);
         this.counts[kind]++;
         check(answer);
       },

@@ -6,6 +6,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { join } from "node:path";
+import type { Contents } from "./contents";
 import type { RunResult } from "./simulation";
 import { changesOf } from "./planted";
 import type { SeedRequest } from "./worker";
@@ -15,12 +16,15 @@ export interface SeedResult extends RunResult {
   readonly tookMs: number;
   /** The trace hash of a second run with the same seed, if one was requested. */
   readonly repeated: string;
+  readonly contents?: Contents;
 }
 
 interface PoolOptions {
   readonly workers: number;
   /** The name of the bug to plant. */
   readonly planted?: string;
+  /** A compiled simulator to run instead of the sources. */
+  readonly executable?: string | undefined;
   readonly seeds: Iterable<SeedRequest>;
   /** Called with each result. Returns whether to continue. */
   readonly done: (result: SeedResult) => boolean;
@@ -67,18 +71,17 @@ function watch(child: ChildProcess): () => void {
  * Resolves when all seeds have run, or when `done` returns false. If a worker process
  * ends, its seed counts as failed.
  */
-export async function runPool({ workers, planted, seeds, done }: PoolOptions): Promise<void> {
+export async function runPool({ workers, planted, executable, seeds, done }: PoolOptions): Promise<void> {
   const queue = seeds[Symbol.iterator]();
   let enough = false;
   // Checks first that the bug can be planted. Otherwise the workers would fail, and this would
   // look as if the bug had been found.
   if (planted !== undefined) changesOf(planted);
+  const sourceArguments = [join(import.meta.dir, "worker.ts"), ...(planted === undefined ? [] : [planted])];
   const work = async (): Promise<void> => {
-    const child = spawn(
-      process.execPath,
-      [join(import.meta.dir, "worker.ts"), ...(planted === undefined ? [] : [planted])],
-      { stdio: ["pipe", "pipe", "pipe"] },
-    );
+    const child = spawn(executable ?? process.execPath, executable === undefined ? sourceArguments : [], {
+      stdio: ["pipe", "pipe", "pipe"],
+    });
     let complaints = "";
     child.stderr.on("data", (chunk: Buffer) => {
       complaints = (complaints + chunk.toString()).slice(-4_000);

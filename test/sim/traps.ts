@@ -57,6 +57,8 @@ export function emitUnhandledRejections(): void {
 
 /** Sets the traps, and returns a function that removes them. */
 export function setTraps(): () => void {
+  // An executable cannot replace the exports of a module. Its runs are compared with those of the sources instead.
+  if (Bun.isStandaloneExecutable) return nothing;
   const spies = [
     ...clocks.map(([owner, name]) =>
       spyOn(owner as unknown as Record<string, (...rest: unknown[]) => unknown>, name).mockImplementation(

@@ -20,6 +20,7 @@ import {
 } from "../../src/watch/test-support/checker";
 import { WatchClient } from "./client-streams";
 import type { VirtualClock } from "./clock";
+import { recordResponse } from "./contents";
 import type { SimulatedHost } from "./host";
 import type { Shown } from "./operations";
 import type { WorkloadOptions } from "./options";
@@ -111,6 +112,7 @@ function eventsOfPiece(bytes: Uint8Array): readonly ReceivedEvent[] | undefined 
 export function read(message: EncodedMessage): ReceivedMessage {
   let received = readMessages.get(message);
   if (received !== undefined) return received;
+  recordResponse(message);
   const { chunks } = message;
   const pieces = chunks.slice(1).map(eventsOfPiece);
   received = pieces.every((events) => events !== undefined)

@@ -12,6 +12,7 @@ const wordsBySubject = {
     compat/moved compat/three split-clusters forked-history quorum-guards recovered-cluster rolled-back-volumes
     rolling member-changes deploy/machines/`,
   commands: "src/command/ test/terminal/ test/parity/ -commands etcdctl compat/inspect",
+  compiler: "test/compiler/",
   conformance: "test/conformance/ test/applications/",
   console: "console/ test/parity/",
   deployment: "deploy/ src/command/init/ compat/image",

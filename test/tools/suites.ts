@@ -30,6 +30,7 @@ export const suiteLevels: Readonly<Record<Suite, Level>> = {
 const systemFolders = [
   "applications",
   "compat",
+  "compiler",
   "conformance",
   "console",
   "differential",
@@ -75,6 +76,7 @@ function isInSuite(file: string, suite: Suite): boolean {
 /** The system tests of each part. A part takes less than 30 minutes on two cores. */
 export const partPaths: Readonly<Record<string, readonly string[]>> = {
   simulator: ["test/sim/"],
+  compiler: ["test/compiler/"],
   compat: ["test/compat/"],
   console: ["test/console/"],
   faults: ["test/faults/", "test/fuzz/"],
@@ -128,6 +130,7 @@ export function testFiles(suite: Suite, filters: readonly string[] = []): string
 /** These need a minimum of requests per second, check deadlines under load or use every core, so nothing runs beside them. */
 export const exclusiveFiles: readonly string[] = [
   "test/bench/profiles.system.test.ts",
+  "test/compiler/simulator.test.ts",
   "test/conformance/integration/api-server.test.ts",
   "test/conformance/integration/transformation.test.ts",
   "test/conformance/kubernetes/storage.test.ts",
@@ -161,6 +164,7 @@ export const runtimePaths: readonly string[] = [
 /** Beginnings of the paths of slow system tests, slowest first. They start first, so that no core is idle at the end. */
 export const slowPaths: readonly string[] = [
   "test/sim/",
+  "test/compiler/",
   "test/deploy/chart/scenario",
   "test/deploy/journey/",
   "test/deploy/machines/",

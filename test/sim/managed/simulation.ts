@@ -12,6 +12,7 @@ import type { Member } from "../../../src/member/member";
 import { PutRequestSchema, RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import { managedKind } from "../../../src/state/managed-record";
 import { VirtualClock } from "../clock";
+import { recordResponse } from "../contents";
 import { PowerCutError } from "../disk";
 import { finalChecks } from "../final-checks";
 import type { SimulatedHost } from "../host";
@@ -410,7 +411,7 @@ export class ManagedSimulation {
     const key = `key-${this.answered++}`;
     const request = create(PutRequestSchema, { key: Buffer.from(key), value: Buffer.from(machine.name) });
     this.ask(machine, async () => {
-      await machine.host.services!.kv.put(request, ownCall);
+      recordResponse(await machine.host.services!.kv.put(request, ownCall));
       this.acknowledged.push(key);
     });
   }
