@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
 import { failures, numbered, workers } from "../sim/batch";
 import { runPool, type SeedResult } from "../sim/pool";
-import type { SeedRequest } from "../sim/worker";
+import type { SeedRequest } from "../sim/serve-seeds";
 import { compileProgram } from "../tools/executable";
 import { progress } from "../tools/install";
 import { isFullLevel } from "../tools/level";

@@ -5,7 +5,7 @@ import { drawOptions, type SimulationOptions } from "./options";
 import { grantsLeases, plantedBugs, restoresOften } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 /** Any change to the product shifts what a seed does, so a search for a rare event may go on to this seed. */
 const lastSearchedSeed = 1_000;

@@ -1,7 +1,7 @@
 /** Runs batches of seeds for the tests. */
 import { availableParallelism } from "node:os";
 import { runPool, type SeedResult } from "./pool";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 export const workers = availableParallelism();
 

@@ -10,10 +10,12 @@ export type Contents = Record<"files" | "rows" | "responses", number>;
 let contents: Contents | undefined;
 
 /** Outside this function, nothing is recorded. */
-export function withContents<Result>(run: () => Result): Result & { readonly contents: Contents } {
+export async function withContents<Result>(
+  run: () => Promise<Result>,
+): Promise<Result & { readonly contents: Contents }> {
   contents = { files: 0, rows: 0, responses: 0 };
   try {
-    return { ...run(), contents };
+    return { ...(await run()), contents };
   } finally {
     contents = undefined;
   }

@@ -1,7 +1,7 @@
 /** Chooses the seeds in which a planted bug is looked for. */
 import { drawOptions } from "./options";
 import type { PlantedBug } from "./planted-bugs";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 /** The seed that has found the bug before, then those up to `lastSeed` that have what the bug needs. */
 export function seedsFor(bug: PlantedBug, lastSeed: number, run: Omit<SeedRequest, "seed">): SeedRequest[] {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import type { Contents } from "./contents";
 import type { RunResult } from "./simulation";
 import { changesOf } from "./planted";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 export interface SeedResult extends RunResult {
   /** The processor time, which does not depend on other load on the machine. */

@@ -12,7 +12,7 @@ import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
 import { regressions } from "./regressions";
 import { runSeed } from "./simulation";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 const usage = `bun run sim -- [options]
   --seeds A..B      seeds to run; default: 1..300. --random begins anywhere
@@ -71,9 +71,9 @@ function replayCommand(seed: number): string {
 }
 
 /** Runs one seed in this process, so that a debugger can be used. */
-function replay(seed: number): never {
+async function replay(seed: number): Promise<never> {
   const startedAtMs = performance.now();
-  const result = (values.managed ? runManagedSeed : runSeed)(seed, {
+  const result = await (values.managed ? runManagedSeed : runSeed)(seed, {
     seconds,
     ...overrides,
     ...(values.trace ? { trace: (line) => void process.stdout.write(`${line}\n`) } : {}),
@@ -203,7 +203,7 @@ async function findPlanted(): Promise<number> {
 if (values.help) {
   console.log(usage);
 } else if (values.seed !== undefined) {
-  replay(Number(values.seed));
+  await replay(Number(values.seed));
 } else {
   process.exitCode = values.planted ? await findPlanted() : await runSeeds();
 }

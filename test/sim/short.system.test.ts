@@ -4,7 +4,7 @@ import { shortRunSettings } from "../runtime/short-run";
 import { failures, numbered } from "./batch";
 import { runPool, type SeedResult } from "./pool";
 import { regressions } from "./regressions";
-import type { SeedRequest } from "./worker";
+import type { SeedRequest } from "./serve-seeds";
 
 const repeated = numbered(6, { seconds: 10, twice: true });
 const compressing = [206, 216, 221].map((seed) => ({ seed, seconds: 30 }));

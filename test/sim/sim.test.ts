@@ -3,9 +3,13 @@ import { expect, test } from "bun:test";
 import { byLevel } from "../tools/level";
 import { runSeed } from "./simulation";
 
-test("the same seed gives the same trace, and a different seed a different one", () => {
+test("the same seed gives the same trace, and a different seed a different one", async () => {
   const seconds = byLevel({ quick: 1, ci: 4 });
-  const [first, second, other] = [runSeed(7, { seconds }), runSeed(7, { seconds }), runSeed(8, { seconds })];
+  const [first, second, other] = [
+    await runSeed(7, { seconds }),
+    await runSeed(7, { seconds }),
+    await runSeed(8, { seconds }),
+  ];
   expect(first.violation).toBeUndefined();
   expect(second).toEqual(first);
   expect(other.traceHash).not.toBe(first.traceHash);
@@ -14,7 +18,7 @@ test("the same seed gives the same trace, and a different seed a different one",
 // `batch.system.test.ts` has the seeds up to 100.
 test.each(byLevel({ quick: [101], ci: [101, 102, 103, 104, 105] }))(
   "seed %d satisfies every invariant",
-  (seed) => {
-    expect(runSeed(seed, { seconds: byLevel({ quick: 5, ci: 30 }) }).violation).toBeUndefined();
+  async (seed) => {
+    expect((await runSeed(seed, { seconds: byLevel({ quick: 5, ci: 30 }) })).violation).toBeUndefined();
   },
 );

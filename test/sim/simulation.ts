@@ -84,16 +84,16 @@ const backlogEntriesMax = 3_000;
 const eventsPerSecondMax = 2_000_000;
 /** The interval at which the hashes of members are compared. */
 const hashIntervalMs = 10_000;
-/** Unhandled rejections are looked for once in this many events. After every event it would slow down the runs. */
+/** While there are faults, unhandled rejections are looked for once in this many events. More often would slow down the runs. */
 const rejectionCheckEvents = 8;
 
 /** Runs one seed. Meanwhile any use of real time, randomness or files is an error. */
-export function runSeed(seed: number, options: RunOptions): RunResult {
+export async function runSeed(seed: number, options: RunOptions): Promise<RunResult> {
   const release = setTraps();
   // Nothing should use the global random numbers. If something does, they are at least the same in each run.
   setRandomSeed(seed);
   try {
-    return new Simulation(drawOptions(seed, options.seconds, options), options.trace).run();
+    return await new Simulation(drawOptions(seed, options.seconds, options), options.trace).run();
   } finally {
     release();
   }
@@ -365,7 +365,7 @@ export class Simulation {
   #step(untilMs: number): boolean {
     this.#current = undefined;
     if (!this.clock.step(untilMs)) return false;
-    if (++this.#events % rejectionCheckEvents === 0) emitUnhandledRejections();
+    this.#events++;
     const second = Math.floor(this.clock.monotonicMs() / 1_000);
     if (second !== this.#second) {
       this.#second = second;
@@ -760,7 +760,12 @@ export class Simulation {
 
   // The run.
 
-  run(): RunResult {
+  async #checkRejections(): Promise<void> {
+    await emitUnhandledRejections();
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  async run(): Promise<RunResult> {
     const stopCheckingNonces = this.#encryption?.listen();
     const stopListening = this.#listen();
     let violation: string | undefined;
@@ -782,8 +787,10 @@ export class Simulation {
       this.#encryption?.start();
       if (!this.#migration?.resets) this.watchers.start();
       this.#compareHashes();
-      this.#pass(this.options.seconds * 1_000 - this.clock.monotonicMs());
+      while (this.#step(this.options.seconds * 1_000))
+        if (this.#events % rejectionCheckEvents === 0) await this.#checkRejections();
       this.#heal();
+      await this.#checkRejections();
       stopListening();
       this.#backups?.judgeRestores();
     } catch (error) {
@@ -792,7 +799,7 @@ export class Simulation {
       this.trace(undefined, `VIOLATION ${textOf(error)}`);
     } finally {
       stopCheckingNonces?.();
-      emitUnhandledRejections();
+      await emitUnhandledRejections();
       process.off("unhandledRejection", unhandled);
       this.watchers.close();
       for (const host of this.hosts) host.dispose();

@@ -4,7 +4,7 @@
  */
 import * as fs from "node:fs";
 import * as zlib from "node:zlib";
-import { expect, spyOn } from "bun:test";
+import { spyOn } from "bun:test";
 
 function trap(name: string): () => never {
   return () => {
@@ -44,21 +44,20 @@ const files = [
 
 type Compress = (bytes: Uint8Array, options: zlib.ZlibOptions, done: zlib.CompressCallback) => void;
 
-function nothing(): void {}
+const realSetImmediate = setImmediate;
 
 /**
- * Makes the runtime emit `unhandledRejection` now for each rejected promise without a handler. It normally does so at
- * the end of an event-loop turn, and a whole simulated run is one turn. `toThrow` has this side effect; the planted bug
- * `hash-awaited-late` is no longer found if that changes.
+ * Ends the turn of the event loop. Only then does the runtime emit `unhandledRejection` for each rejected promise
+ * without a handler. The planted bug `hash-awaited-late` is no longer found if that changes.
  */
-export function emitUnhandledRejections(): void {
-  expect(nothing).not.toThrow();
+export function emitUnhandledRejections(): Promise<void> {
+  return new Promise((resolve) => void realSetImmediate(resolve));
 }
 
 /** Sets the traps, and returns a function that removes them. */
 export function setTraps(): () => void {
   // An executable cannot replace the exports of a module. Its runs are compared with those of the sources instead.
-  if (Bun.isStandaloneExecutable) return nothing;
+  if (Bun.isStandaloneExecutable) return () => {};
   const spies = [
     ...clocks.map(([owner, name]) =>
       spyOn(owner as unknown as Record<string, (...rest: unknown[]) => unknown>, name).mockImplementation(

@@ -7,7 +7,7 @@ import { ManagedFaults } from "./faults";
 import { drawManagedOptions } from "./options";
 import { ManagedSimulation } from "./simulation";
 
-export function runManagedSeed(seed: number, { seconds, trace }: RunOptions): RunResult {
+export async function runManagedSeed(seed: number, { seconds, trace }: RunOptions): Promise<RunResult> {
   const options = drawManagedOptions(seed, seconds);
   trace?.(JSON.stringify(options));
   const release = setTraps();
@@ -16,11 +16,7 @@ export function runManagedSeed(seed: number, { seconds, trace }: RunOptions): Ru
   simulation.listener = faults;
   let violation: string | undefined;
   try {
-    simulation.play(() => {
-      faults.start();
-      simulation.pass(seconds * 1_000);
-      faults.stop();
-    });
+    await simulation.run(faults, seconds * 1_000);
   } catch (error) {
     violation = `at ${(simulation.clock.monotonicMs() / 1_000).toFixed(3)} s: ${textOf(error)}`;
   } finally {

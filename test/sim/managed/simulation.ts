@@ -172,24 +172,45 @@ export class ManagedSimulation {
 
   /** Starts the machines and the load, runs `script`, and ends all faults. Throws if a check fails. */
   play(script: () => void): void {
-    setRandomSeed(this.options.seed);
-    const stopListening = this.#listen();
+    using cleanup = new DisposableStack();
+    this.#begin(cleanup);
+    script();
+    if (this.forked.size === 0) this.#converge();
+  }
+
+  /** Like {@link play}, with `faults` for `durationMs`. An unhandled rejection is a violation. */
+  async run(faults: { start(): void; stop(): void }, durationMs: number): Promise<void> {
+    using cleanup = new DisposableStack();
     const unhandled = (error: unknown): void => {
       if (!(error instanceof PowerCutError))
         this.#fail(new Violation(`unhandled rejection: ${textOf(error)}`));
     };
     process.on("unhandledRejection", unhandled);
     try {
-      this.#operate();
-      this.#load();
-      script();
+      this.#begin(cleanup);
+      faults.start();
+      const endMs = this.clock.monotonicMs() + durationMs;
+      while (this.clock.monotonicMs() < endMs) {
+        this.#passSlice(endMs);
+        await emitUnhandledRejections();
+      }
+      faults.stop();
       if (this.forked.size === 0) this.#converge();
     } finally {
-      emitUnhandledRejections();
+      await emitUnhandledRejections();
       process.off("unhandledRejection", unhandled);
-      for (const { host } of this.machines) host.dispose();
-      stopListening();
     }
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  #begin(cleanup: DisposableStack): void {
+    setRandomSeed(this.options.seed);
+    cleanup.defer(this.#listen());
+    cleanup.defer(() => {
+      for (const { host } of this.machines) host.dispose();
+    });
+    this.#operate();
+    this.#load();
   }
 
   /** Lets time pass. Returns true as soon as `until` does. */
@@ -197,17 +218,21 @@ export class ManagedSimulation {
     const endMs = this.clock.monotonicMs() + durationMs;
     while (this.clock.monotonicMs() < endMs) {
       if (until()) return true;
-      const sliceEndMs = Math.min(endMs, this.clock.monotonicMs() + 50);
-      while (this.#step(sliceEndMs));
-      this.clock.run(sliceEndMs - this.clock.monotonicMs());
+      this.#passSlice(endMs);
     }
     return until();
+  }
+
+  #passSlice(endMs: number): void {
+    const sliceEndMs = Math.min(endMs, this.clock.monotonicMs() + 50);
+    while (this.#step(sliceEndMs));
+    this.clock.run(sliceEndMs - this.clock.monotonicMs());
   }
 
   #step(untilMs: number): boolean {
     this.#current = undefined;
     if (!this.clock.step(untilMs)) return false;
-    if (++this.events % 64 === 0) emitUnhandledRejections();
+    this.events++;
     claim(this.events < eventsMax, "P21: the members spin");
     const host = this.#current as SimulatedHost | undefined;
     if (host?.disk.isCut === true) {
