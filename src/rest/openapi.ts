@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { swagger } from "@elysiajs/swagger";
 import type { TSchema } from "@sinclair/typebox";
+import { Elysia } from "elysia";
 import { assert } from "../base/assert";
 import { keelsonVersion } from "../base/version";
 import { idempotencyKeyPattern } from "./exchange";
@@ -76,8 +77,9 @@ export async function writeDocument(operations: readonly Operation[]): Promise<s
   });
   // The plugin describes the routes of the app that uses it. Its own routes are outside /api/v1, where clients do not
   // reach them: its page loads scripts from other servers.
-  app.use(plugin);
-  const response = await plugin.handle(new Request("http://keelson/swagger/json"));
+  // Its own `handle` would compile code from strings, which the executable forbids.
+  const documented = new Elysia({ aot: false }).use(app).use(plugin);
+  const response = await documented.handle(new Request("http://keelson/swagger/json"));
   const text = await response.text();
   if (!response.ok) throw new Error(`could not write the OpenAPI document: ${text}`);
   return `${text}\n`;

@@ -9,6 +9,7 @@ import type { Idempotency } from "../base/domain/idempotency";
 import { CapturingLogger } from "../base/test-support";
 import type { ApiServices } from "../service/services";
 import type { Answer } from "../api/http/answer";
+import { operations } from "./operations/all";
 import { RestApi } from "./rest";
 
 const puts: { readonly key: string; readonly idempotency: Idempotency | undefined }[] = [];
@@ -72,6 +73,16 @@ test("an unsupported method is rejected with the list of allowed methods", async
   }
 });
 
+test("a method that a path lacks does not reach the operation of another path", async () => {
+  for (const [path, declared] of Map.groupBy(operations, (operation) => operation.path)) {
+    for (const method of ["GET", "PUT", "POST", "DELETE"]) {
+      if (declared.some((operation) => operation.method === method)) continue;
+      const { status } = await ask(method, `/api/v1${path.replaceAll(/\{\w+\}/g, "1")}`);
+      expect([method, path, status]).toEqual([method, path, 405]);
+    }
+  }
+});
+
 test("a path is not normalized during routing", async () => {
   for (const [path, status, type] of [
     ["/history/a/../../openapi.json", 400, "dot-segment"],
@@ -94,6 +105,19 @@ slowTest("the pages of the OpenAPI plugin are not served", async () => {
   expect(await fresh.document()).toContain('"/api/v1/kv/{key}"');
   for (const path of ["/swagger", "/swagger/json"])
     expect(await fresh.methodsOf(`/api/v1${path}`)).toEqual([]);
+});
+
+slowTest("the OpenAPI document is written without compiling code from strings", () => {
+  const program = `
+    import { writeDocument } from "./openapi";
+    import { operations } from "./operations/all";
+    console.log(Object.keys(JSON.parse(await writeDocument(operations)).paths).join());`;
+  const { stdout, stderr } = Bun.spawnSync(
+    [process.execPath, "--disallow-code-generation-from-strings", "--eval", program],
+    { cwd: import.meta.dir },
+  );
+  expect(stderr.toString()).toBe("");
+  expect(stdout.toString()).toContain("/api/v1/kv/{key}");
 });
 
 slowTest("the OpenAPI document is not written on the main thread", async () => {
