@@ -23,15 +23,14 @@ export function wordsOf({ text }: SearchText): string[] {
 const escaped = (binary: string): string =>
   binary.replace(/[^a-z\d]/gi, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
 
-/** Regular expressions are faster than the automaton, but their worst case is only tolerable below one of these sizes. */
-const shortSearchBytesMax = 16;
-const shortTextBytesMax = 1024;
+/** The executable interprets the prefilter, and its worst case grows with the number of bytes that it matches. */
+const prefilterBytesMax = 5;
 
 /**
  * To ignore case, lists the UTF-8 bytes of all cases of each letter. So values need no decoding, and text inside binary
  * values is found too.
  */
-function spelledWords(search: SearchText): SpelledWord[] {
+export function spelledWords(search: SearchText): SpelledWord[] {
   const words = wordsOf(search).map((word) => ({
     word,
     letters: search.matchCase ? undefined : utf8Text(fromBinaryString(word)),
@@ -49,37 +48,45 @@ function spelledWords(search: SearchText): SpelledWord[] {
       if (one.length === letter.length) group.add(toBinaryString(Buffer.from(one)));
   }
   return words.map(({ word, letters }) =>
-    letters === undefined ? [[word]] : [...letters].map((letter) => [...spellings.get(groupOf(letter))!]),
+    letters === undefined
+      ? [...word].map((byte) => [byte])
+      : [...letters].map((letter) => [...spellings.get(groupOf(letter))!]),
   );
 }
 
-/** Builds one regular expression per search word, for matching binary strings. */
-export function patternsOf(search: SearchText): RegExp[] {
-  const sourceOf = (spellings: readonly string[]): string =>
-    spellings.every(({ length }) => length === 1)
-      ? `[${spellings.map(escaped).join("")}]`
-      : `(?:${spellings.map(escaped).join("|")})`;
-  return spelledWords(search).map((letters) => new RegExp(letters.map(sourceOf).join("")));
+export function automatonOf(search: SearchText): WordAutomaton {
+  return new WordAutomaton(spelledWords(search));
+}
+
+/**
+ * Matches the end of the longest word. A regular expression skips ordinary text many times faster than the automaton
+ * reads it. The end is used because many keys begin alike.
+ */
+function prefilterOf(words: readonly SpelledWord[]): RegExp {
+  const longest = words.reduce((best, word) => (word.length > best.length ? word : best), []);
+  const classes: string[] = [];
+  for (const spellings of longest.slice(-prefilterBytesMax)) {
+    // Alternatives are slow to interpret, so each byte gets a class. That needs spellings of the same length.
+    const { length } = spellings[0]!;
+    if (spellings.some((spelling) => spelling.length !== length)) break;
+    for (let at = 0; at < length; at++)
+      classes.push(`[${spellings.map((one) => escaped(one[at]!)).join("")}]`);
+  }
+  return new RegExp(classes.slice(-prefilterBytesMax).join(""));
 }
 
 export function filterOf(search: SearchText | undefined): KeyFilter | undefined {
   if (search === undefined) return undefined;
-  const patterns = patternsOf(search);
-  const automaton =
-    search.text.length > shortSearchBytesMax ? new WordAutomaton(spelledWords(search)) : undefined;
-  const foundIn = (text: string): Set<number> | undefined =>
-    text.length > shortTextBytesMax ? automaton?.wordsIn(text) : undefined;
+  const words = spelledWords(search);
+  const automaton = new WordAutomaton(words);
+  const prefilter = prefilterOf(words);
   return (key, read) => {
-    const inKey = foundIn(key);
-    let value: string | undefined;
-    let inValue: Set<number> | undefined;
-    for (let word = 0; word < patterns.length; word++) {
-      if (inKey?.has(word) ?? patterns[word]!.test(key)) continue;
-      if (!search.inValues) return false;
-      value ??= toBinaryString(read());
-      inValue ??= foundIn(value);
-      if (!(inValue?.has(word) ?? patterns[word]!.test(value))) return false;
-    }
-    return true;
+    const inKey = prefilter.test(key) ? automaton.endsIn(key) : undefined;
+    if (inKey?.includes(0) === false) return true;
+    if (!search.inValues) return false;
+    const value = toBinaryString(read());
+    if (inKey === undefined && !prefilter.test(value)) return false;
+    const inValue = automaton.endsIn(value);
+    return (inKey ?? automaton.endsIn(key)).every((end, word) => end !== 0 || inValue[word] !== 0);
   };
 }

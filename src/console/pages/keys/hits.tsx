@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** Marks what a search has found in a key or value. */
 import { toBinaryString } from "../../../base/bytes";
+import type { WordAutomaton, WordMatch } from "../../../service/browse/word-automaton";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
 
@@ -8,26 +9,21 @@ const contextBytes = 40;
 /** All rows of a list are marked in one step, so only the start of a long key is searched. */
 const markedBytesMax = 1024;
 
-/** Returns the first match of each pattern. The matches are sorted by their start offset. */
-function matchesOf(bytes: Uint8Array, patterns: readonly RegExp[]): { start: number; end: number }[] {
-  const text = toBinaryString(bytes);
-  return patterns
-    .map((pattern) => pattern.exec(text))
-    .filter((match) => match !== null)
-    .map(({ index, 0: hit }) => ({ start: index, end: index + hit.length }))
-    .sort((a, b) => a.start - b.start);
+/** Returns the first match of each word. The matches are sorted by their start offset. */
+function matchesOf(bytes: Uint8Array, words: WordAutomaton | undefined): WordMatch[] {
+  return words?.matchesIn(toBinaryString(bytes)).sort((a, b) => a.start - b.start) ?? [];
 }
 
 export function Marked({
   of,
-  patterns,
+  words,
 }: {
   readonly of: Uint8Array;
-  readonly patterns: readonly RegExp[];
+  readonly words: WordAutomaton | undefined;
 }): Html {
   const parts: Html[] = [];
   let at = 0;
-  for (const { start, end } of matchesOf(of.subarray(0, markedBytesMax), patterns)) {
+  for (const { start, end } of matchesOf(of.subarray(0, markedBytesMax), words)) {
     if (start > at) parts.push(<Bytes of={of.subarray(at, start)} />);
     if (end > at)
       parts.push(
@@ -49,8 +45,8 @@ export function Marked({
  * Returns a short excerpt around the first match. The excerpt stops at control bytes, so in a protobuf value it covers
  * roughly one string field.
  */
-export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html | undefined {
-  const [match] = matchesOf(value, patterns);
+export function excerptOf(value: Uint8Array, words: WordAutomaton): Html | undefined {
+  const [match] = matchesOf(value, words);
   if (match === undefined) return undefined;
   let { start, end } = match;
   while (start > match.start - contextBytes && (value[start - 1] ?? 0) >= 0x20) start--;
@@ -67,7 +63,7 @@ export function excerptOf(value: Uint8Array, patterns: readonly RegExp[]): Html 
   return (
     <span class="excerpt">
       {start > 0 && "…"}
-      <Marked of={value.subarray(start, end)} patterns={patterns} />
+      <Marked of={value.subarray(start, end)} words={words} />
       {end < value.length && "…"}
     </span>
   );

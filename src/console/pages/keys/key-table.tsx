@@ -4,7 +4,8 @@ import { pacer } from "../../../api/pacer";
 import { toBinaryString } from "../../../base/bytes";
 import type { KeyPage, ListedKey, ListedPrefix } from "../../../service/browse/key-browser";
 import { prefixBounds } from "../../../service/browse/key-scanner";
-import { patternsOf } from "../../../service/browse/key-search";
+import { automatonOf } from "../../../service/browse/key-search";
+import type { WordAutomaton } from "../../../service/browse/word-automaton";
 import { Icon } from "../../components/icon";
 import { type Column, Table } from "../../components/table";
 import { Amount, ExactTime } from "../../components/values";
@@ -204,7 +205,7 @@ function columnsOf(
   const isNow = listUrl.revision === undefined;
   const hasLevels = lines.some(({ kind }) => kind === "prefix");
   const hasKeys = lines.some(({ kind }) => kind === "key");
-  const patterns = listUrl.search === undefined ? [] : patternsOf(listUrl.search);
+  const words = listUrl.search === undefined ? undefined : automatonOf(listUrl.search);
   const revisions = new Map(
     lines.map((line) => [
       line,
@@ -217,7 +218,7 @@ function columnsOf(
   );
   const columns: (Column<Line> | false)[] = [
     isNow && choose,
-    { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, listUrl, patterns) },
+    { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, listUrl, words) },
     hasKeys && { head: "Value", bare: true, cell: (line) => line.kind === "key" && line.value },
     hasLevels && {
       head: "Keys",
@@ -269,7 +270,7 @@ function columnsOf(
   return columns.filter((column) => column !== false);
 }
 
-function nameCell(line: Line, listUrl: KeyListUrl, patterns: readonly RegExp[]): Html {
+function nameCell(line: Line, listUrl: KeyListUrl, words: WordAutomaton | undefined): Html {
   const depth = `name depth-${line.depth}`;
   if (line.kind === "rest") {
     return (
@@ -289,7 +290,7 @@ function nameCell(line: Line, listUrl: KeyListUrl, patterns: readonly RegExp[]):
         <Icon name="file" />
         <span>
           <a href={keyHref(whole, "", at(listUrl))}>
-            <Marked of={part.length === 0 ? whole : part} patterns={patterns} />
+            <Marked of={part.length === 0 ? whole : part} words={words} />
           </a>
           {line.excerpt}
         </span>

@@ -4,7 +4,7 @@
  */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { Position, Progress, SortField } from "../../../service/browse/key-scanner";
-import { patternsOf } from "../../../service/browse/key-search";
+import { automatonOf } from "../../../service/browse/key-search";
 import { Problem } from "../../../api/http/problem";
 import { Disclosure, Dropdown, Empty } from "../../components/boxes";
 import { Button, LinkButton, NextPageButton } from "../../components/button";
@@ -187,7 +187,7 @@ async function scanned(request: PageRequest, listUrl: KeyListUrl): Promise<List>
     effortMs(request),
     request.call,
   );
-  const patterns = search?.inValues === true ? patternsOf(search) : undefined;
+  const words = search?.inValues === true ? automatonOf(search) : undefined;
   const lines: Line[] = [];
   const pace = pacer();
   for (const item of found.items) {
@@ -195,8 +195,8 @@ async function scanned(request: PageRequest, listUrl: KeyListUrl): Promise<List>
     const row = scans.row(item.key, at, request.call);
     const key = fromBinaryString(item.key);
     const quotes =
-      patterns !== undefined && row.valueBytes <= excerptBytesMax && kubernetesPart(key) !== "secret";
-    const excerpt = quotes ? excerptOf((await getKey(request, key, at)).kv!.value, patterns) : undefined;
+      words !== undefined && row.valueBytes <= excerptBytesMax && kubernetesPart(key) !== "secret";
+    const excerpt = quotes ? excerptOf((await getKey(request, key, at)).kv!.value, words) : undefined;
     lines.push({ kind: "key", depth: 0, row, parentBytes: 0, flat: true, excerpt });
   }
   return { at, lines, next: found.next, count: found.hits, scan: found };
