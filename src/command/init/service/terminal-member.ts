@@ -11,8 +11,10 @@ import { unitProperty } from "./system";
 const stopTimeoutMs = 60_000;
 
 const statusOf = (pid: number, field: string): string[] =>
-  new RegExp(`^${field}:(.*)`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]!.match(/\d+/g) ??
-  [];
+  readFileSync(`/proc/${pid}/status`, "utf8")
+    .split("\n")
+    .find((line) => line.startsWith(`${field}:`))!
+    .match(/\d+/g) ?? [];
 
 const serviceOf = (pid: number): string | undefined =>
   /^\d+:(?:name=systemd)?:.*\/([^/\n]+\.service)$/m.exec(readFileSync(`/proc/${pid}/cgroup`, "utf8"))?.[1];

@@ -235,12 +235,12 @@ export async function examineDirectory(
 ): Promise<Condition[]> {
   // Two kinds of environment variables must be ignored. One that repeats a flag in `serverFlags` makes the parser fail.
   // CONFIG_FILE overrides the directory that the user asked to examine.
-  const replaced = new RegExp(
-    `^(?:ETCD|KEELSON)_(?:CONFIG_FILE|${serverFlags.map((flag) => flag.slice(2, flag.indexOf("=")).replaceAll("-", "_")).join("|")})$`,
-    "i",
+  const names = serverFlags.map((flag) =>
+    flag.slice(2, flag.indexOf("=")).replaceAll("-", "_").toUpperCase(),
   );
+  const replaced = new Set(["CONFIG_FILE", ...names].flatMap((name) => [`ETCD_${name}`, `KEELSON_${name}`]));
   const environment = Object.fromEntries(
-    Object.entries(process.env).filter(([name]) => !replaced.test(name)),
+    Object.entries(process.env).filter(([name]) => !replaced.has(name.toUpperCase())),
   );
   // As the settings of a member, a command's credential would be refused for the lack of --peers.
   const credential = !hasSettings &&
