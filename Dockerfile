@@ -1,34 +1,40 @@
 # Two images: `docker build .` makes Keelson's own, `docker build --target etcd .` one that takes the place of etcd's.
 
 # The executable is built from the sources; Node and npm only fetch Bun and the packages, for which Debian's older Node does.
-# Only BuildKit sets BUILDPLATFORM and TARGETARCH. Without it, the image is built for this machine.
-FROM --platform=${BUILDPLATFORM:-linux} debian:bookworm-slim AS build
+# The AOT compiler cannot cross-compile, so this stage runs on the image's platform.
+# For a release, src/release/images.ts replaces the stage with the released files, at the same paths in /build/dist.
+FROM debian:bookworm-slim AS build
 RUN apt-get update \
  && apt-get install -y --no-install-recommends ca-certificates nodejs npm \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
 COPY package.json package-lock.json ./
+# The compiler checks types, so it needs the development dependencies.
 RUN npm ci
 COPY tsconfig.json bunfig.toml LICENSE ./
 COPY src src
 COPY web web
-# Bun cross-compiles, so the build needs no emulation. It calls amd64 "x64".
+# Only BuildKit sets TARGETARCH. The paths also work if it is empty.
 ARG TARGETARCH
-RUN npm run build -- ${TARGETARCH:+--target "linux-$(echo "$TARGETARCH" | sed s/amd64/x64/)"}
+RUN npm run build -- --outfile "dist/${TARGETARCH}/keelson"
 RUN npx bun src/release/notices.ts dist/doc
+
+FROM debian:bookworm-slim AS links
+ARG TARGETARCH
+COPY --from=build /build/dist/${TARGETARCH}/keelson /links/keelson
 # Links, not symbolic ones: tools copy single files out of the image, or mount it and start them there.
-RUN mkdir etcd && for name in keelson etcd etcdctl etcdutl; do ln dist/keelson etcd/$name; done
+RUN for name in etcd etcdctl etcdutl; do ln /links/keelson /links/$name; done
 
 # As etcd's image: root, no entrypoint, the programs in /usr/local/bin. Its tag is a release of etcd, which kubeadm reads.
 FROM debian:bookworm-slim AS etcd
-COPY --from=build /build/etcd/ /usr/local/bin/
+COPY --from=links /links/ /usr/local/bin/
 COPY --from=build /build/dist/doc/ /usr/share/doc/keelson/
 WORKDIR /var/lib/etcd
 EXPOSE 2379 2380
 CMD ["/usr/local/bin/etcd"]
 
 FROM debian:bookworm-slim AS keelson
-COPY --from=build /build/dist/keelson /usr/local/bin/keelson
+COPY --from=links /links/keelson /usr/local/bin/keelson
 COPY --from=build /build/dist/doc/ /usr/share/doc/keelson/
 # A manifest that starts etcd's programs needs to change nothing but its image.
 RUN for name in etcd etcdctl etcdutl; do ln -s keelson /usr/local/bin/$name; done \

@@ -18,26 +18,8 @@ jobs:
   full:
     uses: ./.github/workflows/full.yml
 
+  # The AOT compiler cannot cross-compile, so each platform builds its own executable.
   build:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
-          package-manager-cache: false
-      - run: npm ci
-      - run: npm run release:files -- --tag "$TAG" --repository-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
-      - uses: actions/upload-artifact@v4
-        with:
-          name: release
-          path: dist/release
-
-  first-steps:
-    needs: build
     strategy:
       fail-fast: false
       matrix:
@@ -56,18 +38,43 @@ jobs:
           node-version: 22
           package-manager-cache: false
       - run: npm ci
+      - name: Build the executable, and run the README's first steps
+        run: |
+          executable="dist/executables/keelson-${TAG#v}-${{ matrix.target }}"
+          npm run build -- --outfile "$executable"
+          npx bun test/release/run.ts "$executable"
+          "$executable" --version | cat - "$executable.sha256" > "$executable.txt"
+      - uses: actions/upload-artifact@v4
+        with:
+          name: executable-${{ matrix.target }}
+          path: dist/executables
+
+  files:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+          package-manager-cache: false
+      - run: npm ci
       - uses: actions/download-artifact@v5
+        with:
+          pattern: executable-*
+          merge-multiple: true
+          path: dist/executables
+      - run: npm run release:files -- --tag "$TAG" --repository-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - uses: actions/upload-artifact@v4
         with:
           name: release
           path: dist/release
-      - name: Run the README's first steps
-        run: |
-          executable="dist/release/keelson-${TAG#v}-${{ matrix.target }}"
-          chmod +x "$executable"
-          npx bun test/release/run.ts "$executable"
 
   publish:
-    needs: [test, full, first-steps]
+    needs: [test, full, files]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

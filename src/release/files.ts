@@ -1,11 +1,18 @@
-/** `npm run release:files`: builds the executables of a release, their checksums, the SBOM, the licenses and the notes. */
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+/** `npm run release:files`: collects the executables of a release, and adds checksums, the SBOM, the licenses and the notes. */
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { keelsonVersion } from "../base/version";
 import { writeNotices } from "./notices";
-import { checkTag, executableName, ReleaseError, releaseNotes, releaseTargets } from "./plan";
-import { repositoryDirectory, required, run, runScript } from "./script";
+import {
+  checkBuildRecord,
+  checkTag,
+  executableName,
+  ReleaseError,
+  releaseNotes,
+  releaseTargets,
+} from "./plan";
+import { readInput, repositoryDirectory, required, run, runScript } from "./script";
 
 interface Sbom {
   readonly metadata: { readonly component: { name: string; type: string } };
@@ -20,11 +27,20 @@ function sbom(): string {
   return `${JSON.stringify(document, undefined, 2)}\n`;
 }
 
+function checkedExecutable(directory: string, target: string): { name: string; bytes: Buffer } {
+  const name = executableName(keelsonVersion, target);
+  const bytes = readInput(directory, name);
+  const record = readInput(directory, `${name}.txt`).toString();
+  checkBuildRecord(record, keelsonVersion, target, Bun.SHA256.hash(bytes, "hex"));
+  return { name, bytes };
+}
+
 runScript(() => {
   const { values } = parseArgs({
     options: {
       tag: { type: "string" },
       "repository-url": { type: "string" },
+      from: { type: "string", default: "dist/executables" },
       out: { type: "string", default: "dist/release" },
       target: { type: "string", multiple: true, default: [...releaseTargets] },
     },
@@ -42,11 +58,8 @@ runScript(() => {
   // Everything in the folder is published.
   if (readdirSync(out).length > 0) throw new ReleaseError(`${out} is not empty: remove it, or pass --out`);
 
-  for (const target of values.target) {
-    const outfile = join(out, executableName(keelsonVersion, target));
-    process.stdout.write(run([process.execPath, "src/build.ts", "--target", target, "--outfile", outfile]));
-    rmSync(`${outfile}.sha256`);
-  }
+  const executables = values.target.map((target) => checkedExecutable(values.from, target));
+  for (const { name, bytes } of executables) writeFileSync(join(out, name), bytes, { mode: 0o755 });
   writeFileSync(join(out, `keelson-${keelsonVersion}.cdx.json`), sbom());
   writeNotices(out);
   const sums = readdirSync(out)

@@ -21,6 +21,25 @@ export function checkTag(tag: string, version: string): void {
     );
 }
 
+/**
+ * Refuses an executable that is not the AOT build of this version for its target. A file for another platform cannot
+ * be run here, so the machine that built it supplies a `record`: the output of `--version`, and the checksum file.
+ */
+export function checkBuildRecord(record: string, version: string, target: string, checksum: string): void {
+  const name = executableName(version, target);
+  const lines = record.split("\n");
+  const missing = [
+    `keelson Version: ${version}`,
+    `OS/Arch: ${target.replace("-", "/")}`,
+    "Compiler: AOT",
+    `${checksum}  ${name}`,
+  ].find((line) => !lines.includes(line));
+  if (missing !== undefined)
+    throw new ReleaseError(
+      `${name}.txt lacks the line "${missing}": build it again as in src/release/README.md`,
+    );
+}
+
 /** Fills in the `template` of the release notes. Only the workflow knows where a release is published. */
 export function releaseNotes(template: string, version: string, repositoryUrl: string): string {
   if (!template.startsWith(`## What is new in ${version}\n`))

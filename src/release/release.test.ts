@@ -1,14 +1,23 @@
 import { afterAll, expect, test } from "bun:test";
 import { createHash } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { buildExecutable } from "../../test/tools/executable";
 import { slowTest } from "../../test/tools/slow-test";
 import { dependencies } from "../../package.json";
 import { pageText } from "../../test/tools/manual";
 import { newestLevel } from "../base/feature-level";
 import { etcdLevel, keelsonVersion } from "../base/version";
-import { executableName, releaseNotes } from "./plan";
+import { checkBuildRecord, executableName, releaseNotes } from "./plan";
 
 const folder = mkdtempSync(join(tmpdir(), "keelson-release-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -53,6 +62,7 @@ test("a tag of another version, or a missing flag, is refused in one line", () =
     ["files.ts", ["--tag=v0.0.1", repositoryUrl], "v0.0.1"],
     ["files.ts", [tag], "--repository-url"],
     ["images.ts", ["--tag=v0.0.1", "--repository=example.com/k"], "v0.0.1"],
+    ["files.ts", [tag, repositoryUrl, `--from=${folder}`, `--out=${folder}/none`], "does not exist"],
     ["images.ts", [tag, "--psh"], "--psh"],
   ] as const) {
     const errors = expect.stringMatching(new RegExp(`^release: .*${word}.*\\n$`));
@@ -60,13 +70,42 @@ test("a tag of another version, or a missing flag, is refused in one line", () =
   }
 });
 
+const target = `${process.platform}-${process.arch}`;
+
+/** Stores an executable and its build record as the workflow does, and returns the flags that release only it. */
+function flagsToRelease(executable: string, out: string): string[] {
+  const from = mkdtempSync(join(folder, "executables-"));
+  const name = executableName(keelsonVersion, target);
+  copyFileSync(executable, join(from, name));
+  const version = Bun.spawnSync([join(from, name), "--version"]).stdout.toString();
+  const checksum = Bun.SHA256.hash(readFileSync(executable), "hex");
+  writeFileSync(join(from, `${name}.txt`), `${version}${checksum}  ${name}\n`);
+  return [tag, repositoryUrl, `--from=${from}`, `--out=${out}`, `--target=${target}`];
+}
+
+slowTest("a JIT build is not released", () => {
+  const out = join(folder, "jit");
+  const errors = expect.stringContaining("Compiler: AOT");
+  expect(script("files.ts", ...flagsToRelease(buildExecutable("jit"), out))).toMatchObject({
+    code: 2,
+    errors,
+  });
+  expect(readdirSync(out)).toEqual([]);
+});
+
+test("the build record of another version, platform or file is refused", () => {
+  const record = "keelson Version: 1.0.0\nOS/Arch: linux/x64\nCompiler: AOT\nabc  keelson-1.0.0-linux-x64\n";
+  expect(() => checkBuildRecord(record, "1.0.0", "linux-x64", "abc")).not.toThrow();
+  expect(() => checkBuildRecord(record, "1.0.1", "linux-x64", "abc")).toThrow("Version: 1.0.1");
+  expect(() => checkBuildRecord(record, "1.0.0", "linux-arm64", "abc")).toThrow("linux/arm64");
+  expect(() => checkBuildRecord(record, "1.0.0", "linux-x64", "def")).toThrow("def");
+});
+
 slowTest(
   "the files of a release have their checksums, and the SBOM lists the runtime but no test tools",
   () => {
-    // Only this machine's target, because Bun downloads the runtime for any other.
-    const target = `${process.platform}-${process.arch}`;
     const out = join(folder, "files");
-    const flags = [tag, repositoryUrl, `--out=${out}`, `--target=${target}`];
+    const flags = flagsToRelease(process.env["KEELSON_BINARY"] || buildExecutable(), out);
     expect(script("files.ts", ...flags)).toMatchObject({ code: 0 });
     const published = [`keelson-${keelsonVersion}-${target}`, `keelson-${keelsonVersion}.cdx.json`];
     const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
@@ -108,15 +147,23 @@ test("the notices have the license of each dependency, of the libraries in Bun, 
   expect(textOf("playwright-core")).toBeUndefined();
 });
 
-test("both images are built for both processors, and pushed only on request", () => {
+test("both images are built for both processors from the released files, and pushed only on request", () => {
   const calls = join(folder, "calls");
   const docker = `#!/bin/sh
 echo "$*" >> "${calls}"
 for word; do case $word in --metadata-file=*) echo '{"containerimage.digest":"sha256:1"}' > "\${word#*=}";; esac; done
+for word; do case $word in --build-context=build=*) cp -Rp "\${word#*=build=}/." "${folder}/stage";; esac; done
 `;
   writeFileSync(join(folder, "docker"), docker, { mode: 0o755 });
-  script("images.ts", tag, "--repository=example.com/Keelson");
-  const { output } = script("images.ts", tag, "--repository=example.com/Keelson", "--push");
+  const executables = {
+    amd64: executableName(keelsonVersion, "linux-x64"),
+    arm64: executableName(keelsonVersion, "linux-arm64"),
+  };
+  const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
+  for (const name of [...Object.values(executables), ...licenses]) writeFileSync(join(folder, name), name);
+  const flags = [tag, "--repository=example.com/Keelson", `--from=${folder}`];
+  script("images.ts", ...flags);
+  const { output } = script("images.ts", ...flags, "--push");
   expect(JSON.parse(output)).toEqual([
     { stage: "keelson", name: "example.com/keelson", tag: keelsonVersion, digest: "sha256:1" },
     {
@@ -132,4 +179,13 @@ for word; do case $word in --metadata-file=*) echo '{"containerimage.digest":"sh
     ["linux/amd64,linux/arm64", "keelson"],
     ["linux/amd64,linux/arm64", "etcd"],
   ]);
+
+  const dockerfile = readFileSync(join(import.meta.dir, "../../Dockerfile"), "utf8");
+  const [program, documents, ...others] = new Set(dockerfile.match(/(?<=^COPY --from=build )\S+/gm));
+  expect(others).toEqual([]);
+  expect(readdirSync(join(folder, "stage", documents!)).sort()).toEqual(licenses);
+  for (const [processor, name] of Object.entries(executables)) {
+    const path = join(folder, "stage", program!.replace(/\$\{TARGETARCH\}/, processor));
+    expect([readFileSync(path, "utf8"), statSync(path).mode & 0o777]).toEqual([name, 0o755]);
+  }
 });

@@ -1,5 +1,6 @@
 /** What the release scripts share: running other programs, and reporting a refusal in one line. */
-import { join } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { messageOf } from "../base/errors";
 import { ReleaseError } from "./plan";
 
@@ -17,6 +18,13 @@ export function run(command: readonly string[]): string {
 export function required(flag: string, value: string | undefined): string {
   if (value === undefined) throw new ReleaseError(`${flag} is required; see src/release/README.md`);
   return value;
+}
+
+/** Reads a file that an earlier step of the release has made. */
+export function readInput(directory: string, name: string): Buffer {
+  const path = resolve(repositoryDirectory, directory, name);
+  if (!existsSync(path)) throw new ReleaseError(`${path} does not exist; see src/release/README.md`);
+  return readFileSync(path);
 }
 
 export function runScript(main: () => void): void {

@@ -22,6 +22,7 @@ test("the workflows call the checks, the test commands and the release scripts",
     ([, name]) => name!,
   );
   expect(called.toSorted()).toEqual([
+    "build",
     "check",
     "release:files",
     "release:images",
@@ -35,8 +36,10 @@ test("the workflows call the checks, the test commands and the release scripts",
 
 test("nothing is published before each executable has run on its own platform", () => {
   const { jobs } = parse(readFileSync(join(folder, "release.yml"), "utf8"));
-  const targets = jobs["first-steps"].strategy.matrix.include.map(({ target }: { target: string }) => target);
+  const targets = jobs.build.strategy.matrix.include.map(({ target }: { target: string }) => target);
   expect(targets).toEqual(releaseTargets);
-  expect(jobs.publish.needs).toContain("first-steps");
+  expect(JSON.stringify(jobs.build.steps)).toMatch(/npm run build -- --outfile .*test\/release\/run\.ts/);
+  expect(jobs.files.needs).toBe("build");
+  expect(jobs.publish.needs).toContain("files");
   expect(JSON.stringify(jobs.publish)).not.toContain("release:files");
 });

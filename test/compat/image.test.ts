@@ -58,6 +58,11 @@ test("the image builds without BuildKit's variables, and its user is a number, a
   expect(valuesOf("keelson", "USER")).toEqual([/--uid (\d+)/.exec(text("Dockerfile"))![1]!]);
 });
 
+test("the image is compiled ahead of time, on its own platform", () => {
+  expect(text("Dockerfile")).not.toContain("FROM --platform");
+  expect(valuesOf("build", "RUN").join(" ")).not.toMatch(/--target|--jit/);
+});
+
 test("the drop-in image has etcd's user, command and programs", () => {
   expect(valuesOf("etcd", "USER")).toEqual([]);
   expect(valuesOf("etcd", "ENTRYPOINT")).toEqual([]);

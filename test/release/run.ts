@@ -64,6 +64,7 @@ await runWithMember(
   [],
   "SIGINT",
   `keelson ctl get greeting  # → hello
+   curl -fsS http://127.0.0.1:2379/api/v1/kv/greeting  # → hello
    keelson snapshot save snapshot.db`,
 );
 run(

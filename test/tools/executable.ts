@@ -6,13 +6,14 @@ import { progress, runToEnd } from "./install";
 import { isQuickLevel } from "./level";
 import { scratchDir } from "./server";
 
-export function buildExecutable(): string {
+export function buildExecutable(compiler: Compiler = "aot"): string {
   if (isQuickLevel) throw new Error("npm test must not build the executable: declare the test with slowTest");
   const folder = scratchDir("executable");
   // Some tests run it as another user.
   chmodSync(folder, 0o755);
   const executable = join(folder, "keelson");
-  progress(runToEnd([process.execPath, "src/build.ts", "--outfile", executable]).trim());
+  const flags = compiler === "jit" ? ["--jit"] : [];
+  progress(runToEnd([process.execPath, "src/build.ts", ...flags, "--outfile", executable]).trim());
   return executable;
 }
 
