@@ -85,14 +85,15 @@ export function whyNoLibc(): string | undefined {
 }
 
 /**
- * Explains why the C library cannot be loaded. Bun's FFI needs its JIT compiler, which fails where the system forbids
- * memory that is both writable and executable.
+ * Explains why the C library cannot be loaded. Except in the AOT build, Bun's FFI needs the JIT compiler, which fails
+ * where the system forbids memory that is both writable and executable.
  */
 export function explainFailure(message: string): string {
   if (!message.includes("JIT")) return `the C library cannot be loaded: ${message}`;
   return (
-    "the system does not allow writable and executable memory, which the runtime's JIT compiler " +
-    "requires: set MemoryDenyWriteExecute=no in the systemd unit (under SELinux, allow execmem)"
+    "the system does not allow writable and executable memory, which the JIT build of Keelson " +
+    "requires: set MemoryDenyWriteExecute=no in the systemd unit (under SELinux, allow execmem), " +
+    "or use the AOT build"
   );
 }
 

@@ -27,6 +27,7 @@ interface Started {
 }
 
 interface Start {
+  readonly command?: readonly string[];
   readonly flags?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** The name under which the program is started. */
@@ -35,11 +36,17 @@ interface Start {
 }
 
 /** A member that is told everything by variables, as from a unit or a container. */
-async function start({ flags = [], env = {}, name, logFile }: Start): Promise<Started> {
+async function start({
+  command = keelsonCommand(),
+  flags = [],
+  env = {},
+  name,
+  logFile,
+}: Start): Promise<Started> {
   const folder = scratchDir("process");
   const [port = 0, peerPort = 0] = await freePorts(2);
   const url = `http://127.0.0.1:${port}`;
-  const [program = "", ...rest] = keelsonCommand();
+  const [program = "", ...rest] = command;
   const path = logFile ?? join(folder, "log");
   const child = spawn(program, [...rest, ...flags], {
     cwd: folder,
@@ -211,9 +218,11 @@ test("a startup failure logs its reason in one line, at level fatal when invoked
 });
 
 test("a hardened unit that disables the JIT compiler is reported", async () => {
-  const member = await start({ env: { BUN_JSC_useJIT: "0" } });
+  // The AOT build has no JIT compiler, so this test runs the sources.
+  const member = await start({ command: keelsonCommand(""), env: { BUN_JSC_useJIT: "0" } });
   expect(await member.ended).toBe(1);
   expect(member.log()).toContain("set MemoryDenyWriteExecute=no in the systemd unit");
+  expect(member.log()).toContain("or use the AOT build");
 });
 
 test("a pipe that closes before the help is printed causes no stack trace", () => {
