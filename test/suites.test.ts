@@ -126,7 +126,7 @@ test("the scheduled workflow runs every part, and a release waits for it", () =>
   expect(workflow("release")).toMatchObject({
     jobs: {
       full: { uses: "./.github/workflows/full.yml" },
-      publish: { needs: ["test", "full", "first-steps"] },
+      publish: { needs: ["test", "full", "files"] },
     },
   });
 });
