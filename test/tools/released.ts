@@ -1,8 +1,8 @@
 /**
  * Provides the earlier releases, from which an upgrade to this version must work without an interruption.
- * Each is built once from the git history, and kept.
+ * Each is built once from the git history, with the version of Bun that it pinned, and kept.
  */
-import { readFileSync, symlinkSync } from "node:fs";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cachedTool, repositoryDir, runToEnd, type Tool } from "./install";
 import { isFullLevel } from "./level";
@@ -30,13 +30,25 @@ function git(...args: string[]): string {
   return runToEnd(["git", "-C", repositoryDir, ...args]);
 }
 
-/** Whether the packages that are installed here are those of the release. */
-function hasItsPackages(released: string): boolean {
-  const then = JSON.parse(git("show", `${released}:package-lock.json`)) as Lockfile;
+const runtimePackages = /^node_modules\/(?:bun$|bun-types$|@oven\/)/;
+
+/** Whether the packages that are installed here are those of the release, apart from Bun. */
+function hasItsPackages(then: Lockfile): boolean {
   const now = JSON.parse(readFileSync(join(repositoryDir, "package-lock.json"), "utf8")) as Lockfile;
   return Object.entries(then.packages).every(
-    ([path, { version, dev }]) => path === "" || dev === true || now.packages[path]?.version === version,
+    ([path, { version, dev }]) =>
+      path === "" || dev === true || runtimePackages.test(path) || now.packages[path]?.version === version,
   );
+}
+
+/** Returns the path of this version of Bun. If it is not the running one, it is installed in the new `folder`. */
+function runtimeOf(version: string, folder: string): string {
+  if (version === Bun.version) return process.execPath;
+  mkdirSync(folder);
+  const manifest = { dependencies: { bun: version }, allowScripts: { bun: true } };
+  writeFileSync(join(folder, "package.json"), JSON.stringify(manifest));
+  runToEnd(["npm", "install", "--prefer-offline", "--no-audit", "--no-fund"], { cwd: folder });
+  return join(folder, "node_modules/.bin/bun");
 }
 
 /** Builds a commit in the empty folder `scratch`, and returns the path of the executable. */
@@ -51,11 +63,13 @@ function build(released: string, scratch: string): string {
     );
   }
   runToEnd(["sh", "-c", 'git -C "$0" archive "$1" | tar -x -C "$2"', repositoryDir, released, scratch]);
-  if (hasItsPackages(released))
+  const lockfile = JSON.parse(git("show", `${released}:package-lock.json`)) as Lockfile;
+  if (hasItsPackages(lockfile))
     symlinkSync(join(repositoryDir, "node_modules"), join(scratch, "node_modules"));
-  // Without their scripts: the build runs in the runtime of this process.
+  // No installation script is needed, because the runtime is installed separately.
   else runToEnd(["npm", "ci", "--omit=dev", "--ignore-scripts", "--no-audit", "--no-fund"], { cwd: scratch });
-  runToEnd([process.execPath, "src/build.ts"], { cwd: scratch });
+  const bun = runtimeOf(lockfile.packages["node_modules/bun"]!.version!, join(scratch, ".runtime"));
+  runToEnd([bun, "src/build.ts"], { cwd: scratch });
   return join(scratch, "dist/keelson");
 }
 
