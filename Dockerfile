@@ -9,9 +9,9 @@ RUN apt-get update \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /build
 COPY package.json package-lock.json ./
-# The compiler checks types, so it needs the development dependencies.
+# The compiler reads type declarations, and the notices name the icons, so development dependencies are installed too.
 RUN npm ci
-COPY tsconfig.json bunfig.toml LICENSE ./
+COPY tsconfig.json tsconfig.build.json bunfig.toml LICENSE ./
 COPY src src
 COPY web web
 # Only BuildKit sets TARGETARCH. The paths also work if it is empty.

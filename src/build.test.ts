@@ -34,8 +34,9 @@ async function run(command: readonly string[], cwd: string): Promise<{ code: num
   return { code, text: output + errors };
 }
 
+/** The working directory is outside the checkout, because it must not affect the result. */
 const build = (checkout: string, ...flags: string[]) =>
-  run([process.execPath, join(checkout, "src/build.ts"), ...flags], checkout);
+  run([process.execPath, join(checkout, "src/build.ts"), ...flags], folder);
 
 beforeAll(() => {
   folder = mkdtempSync(join(tmpdir(), "keelson-build-"));
@@ -57,10 +58,10 @@ test("the checksum file matches the executable", () => {
   expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  keelson\n`);
 });
 
-test("the build is reproducible in another directory, under another name and without test files", async () => {
+test("the build is reproducible with another directory, name and file times, and without test files", async () => {
   const checkout = join(folder, "elsewhere");
   mkdirSync(checkout);
-  for (const name of ["src", "web", "package.json", "tsconfig.json", "bunfig.toml"]) {
+  for (const name of ["src", "web", "package.json", "tsconfig.json", "tsconfig.build.json", "bunfig.toml"]) {
     const filter = (path: string) => !isTestFile(relative(root, path));
     cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
   }
@@ -69,9 +70,11 @@ test("the build is reproducible in another directory, under another name and wit
   const { packages } = JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as {
     packages: Record<string, { dev?: boolean }>;
   };
-  const tools = /^$|\/(?:bun|bun-types|typescript|@oven\/.*)$/;
+  const tools = /^$|\/(?:bun|typescript|@oven\/.*)$/;
   for (const [path, { dev }] of Object.entries(packages)) {
-    if (dev === true || tools.test(path) || !existsSync(join(root, path))) continue;
+    // The AOT compiler uses type declarations, so they can affect the machine code.
+    const isNeeded = dev !== true || path.includes("/@types/");
+    if (!isNeeded || tools.test(path) || !existsSync(join(root, path))) continue;
     cpSync(join(root, path), join(checkout, path), { recursive: true });
   }
   expect(await build(checkout, "--outfile", "other")).toMatchObject({ code: 0 });

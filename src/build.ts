@@ -5,7 +5,17 @@
  * beside the executable, in the format of `sha256sum -c`.
  */
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  lutimesSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { messageOf } from "./base/errors";
@@ -56,11 +66,15 @@ if (statSync(outfile, { throwIfNoEntry: false })?.isDirectory()) {
 }
 mkdirSync(dirname(outfile), { recursive: true });
 
+// The AOT compiler records paths relative to the working directory.
+process.chdir(root);
+
 // The executable contains its own file name. It is built under a fixed name and renamed, so that the bytes do
 // not depend on `--outfile`.
 const scratch = mkdtempSync(join(dirname(outfile), ".build-"));
 const made = join(scratch, "keelson");
 try {
+  if (compiler === "aot") resetTimes(join(import.meta.dir, "deploy"));
   await compile({ entry: join(import.meta.dir, "main.ts"), outfile: made, compiler, target });
   finish(made);
 } catch (error) {
@@ -68,6 +82,17 @@ try {
   process.exitCode = 1;
 } finally {
   rmSync(scratch, { recursive: true });
+}
+
+/**
+ * The AOT compiler records the modification times of embedded folders and their files, which differ between clones.
+ * It also records their paths, so a temporary copy would not help. The times are not restored, because another build
+ * may be running.
+ */
+function resetTimes(folder: string): void {
+  const time = new Date("2000-01-01T00:00:00Z");
+  for (const path of [".", ...readdirSync(folder, { recursive: true, encoding: "utf8" })])
+    lutimesSync(join(folder, path), time, time);
 }
 
 function finish(executable: string): void {
