@@ -41,6 +41,12 @@ function raw(bytes: string | Uint8Array, enough?: string): Promise<string> {
   });
 }
 
+test("the first packet of a connection may contain long headers and a body", async () => {
+  const request = gateway("/v3/kv/range", { key: base64("a") });
+  const withCookie = request.replace("Host:", `Cookie: a=${"c".repeat(600)}\r\nHost:`);
+  expect(await raw(withCookie, "revision")).toStartWith("HTTP/1.1 200 ");
+});
+
 describe("a client that disconnects", () => {
   test("cancels all its pipelined requests", async () => {
     const { hub } = store.server.member;

@@ -53,6 +53,17 @@ test("a TCP connection is paused while pipelined requests wait", async () => {
   expect(accepted.destroyed).toBe(false);
 });
 
+test("requests that are put back into a flowing socket keep their order", async () => {
+  using server = await connectionTo();
+  const { requests, client, accepted } = server;
+  const request = (path: string) => `GET ${path} HTTP/1.1\r\nHost: a\r\nCookie: ${"c".repeat(600)}\r\n\r\n`;
+  client.write(request("/1"));
+  await until("the socket flows", () => requests.length === 1);
+  accepted.unshift(Buffer.from(request("/2") + request("/3")));
+  await until("all requests are parsed", () => requests.length === 3);
+  expect(requests.map(({ url }) => url)).toEqual(["/1", "/2", "/3"]);
+});
+
 test("a connection is closed if the runtime parses pipelined requests without a pause", async () => {
   using server = await connectionTo();
   server.accepted.emit("data", Buffer.from(manyRequests));

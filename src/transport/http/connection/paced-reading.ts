@@ -48,7 +48,11 @@ export function paceReading(socket: Duplex): void {
   };
   socket.unshift = (chunk: unknown, encoding?: BufferEncoding): void => {
     if (!(chunk instanceof Uint8Array)) return unshift.call(socket, chunk, encoding);
+    // A flowing socket would emit each piece immediately, and so in reverse order.
+    const wasFlowing = socket.readableFlowing === true;
+    if (wasFlowing) socket.pause();
     for (const piece of cutBehindHeads(chunk).toReversed()) unshift.call(socket, piece);
+    if (wasFlowing) socket.resume();
   };
 }
 
