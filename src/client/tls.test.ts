@@ -67,13 +67,13 @@ test("HTTP and gRPC clients present the client certificate and verify the server
   expect(await (await fetchMember(`https://127.0.0.1:${port}`, "/", {}, tls())).text()).toBe("hello");
   expect((await put(`https://127.0.0.1:${port}`, tls())).header?.revision).toBe(7n);
   const other = tls({ caFile: file("client.crt") });
-  expect(fetchMember(`https://127.0.0.1:${port}`, "/", {}, other)).rejects.toThrow();
-  expect(put(`https://127.0.0.1:${port}`, other)).rejects.toThrow();
+  await expect(fetchMember(`https://127.0.0.1:${port}`, "/", {}, other)).rejects.toThrow();
+  await expect(put(`https://127.0.0.1:${port}`, other)).rejects.toThrow();
 });
 
 test("a different server name is accepted if configured or if verification is disabled", async () => {
   const url = `https://localhost:${port}`;
-  expect(put(url, tls())).rejects.toThrow("is not valid for this host");
+  await expect(put(url, tls())).rejects.toThrow("is not valid for this host");
   expect((await put(url, tls({ serverName: "store.example" }))).header?.revision).toBe(7n);
   expect((await put(url, tls({ insecureSkipVerify: true }))).header?.revision).toBe(7n);
   const named = await fetchMember(url, "/", {}, tls({ serverName: "store.example" }));

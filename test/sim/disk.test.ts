@@ -134,7 +134,7 @@ describe("a power failure", () => {
     disk.cutPowerAfter(2);
     file.write(0, filled(1, 1));
     expect(() => file.write(0, filled(1, 1))).toThrow(PowerCutError);
-    expect(sync).rejects.toThrow(PowerCutError);
+    await expect(sync).rejects.toThrow(PowerCutError);
     expect(disk.isCut).toBe(true);
     expect(() => disk.open("/d/x", "create")).toThrow(PowerCutError);
     disk.restart();
@@ -183,7 +183,7 @@ describe("syncs", () => {
     const disk = await withUnsyncedWrite();
     const file = disk.open(path, "open");
     disk.failSyncs(1);
-    expect(file.sync()).rejects.toThrow(/EIO/);
+    await expect(file.sync()).rejects.toThrow(/EIO/);
     await file.sync();
     expect(disk.content(path)[100]).toBe(2);
     disk.cutPower();

@@ -72,9 +72,9 @@ test("a few large records are also encoded in slices", async () => {
   expect(fromBinary(TxnResponseSchema, concatBytes(chunks))).toEqual(large);
 });
 
-test("cancellation between slices stops the encoding", () => {
+test("cancellation between slices stops the encoding", async () => {
   const gone = () => Promise.reject(new Error("gone"));
-  expect(encodeTxn(example(2_600), gone)).rejects.toThrow("gone");
+  await expect(encodeTxn(example(2_600), gone)).rejects.toThrow("gone");
 });
 
 test("only large responses are sliced, counting nested ones", () => {

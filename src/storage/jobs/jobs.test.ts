@@ -49,10 +49,7 @@ function put(key: string, value: string | Uint8Array = "v"): void {
   );
 }
 
-/**
- * The error with which a promise is rejected. (`expect().rejects` waits without handling the Worker's
- * messages.)
- */
+/** Returns the message of the error with which a promise is rejected. */
 async function failureOf(promise: Promise<unknown>): Promise<string> {
   return promise.then(
     () => "it did not fail",

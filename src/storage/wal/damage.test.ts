@@ -197,7 +197,7 @@ describe("[P20] a log that does not cover the applied index", () => {
       await log.append({ entries: entriesTo(5) });
       await log.close();
     });
-    expect(opening).rejects.toThrow(/ends at entry 5, but the state has applied entry 6/);
+    await expect(opening).rejects.toThrow(/ends at entry 5, but the state has applied entry 6/);
     await opening.catch(() => {});
   });
 
@@ -222,7 +222,7 @@ describe("[P20] a log that does not cover the applied index", () => {
     };
     expect((await openWith(5, prepare(true))).recovered.snapshot).toEqual(snapshot);
     const opening = openWith(5, prepare(false));
-    expect(opening).rejects.toThrow(/starts after entry \d+, but the state has only applied entry 5/);
+    await expect(opening).rejects.toThrow(/starts after entry \d+, but the state has only applied entry 5/);
     await opening.catch(() => {});
   });
 });
@@ -240,8 +240,8 @@ describe("a log of a newer format", () => {
     );
     const before = image.disk.content(file);
     const opening = openLog({ directory, disk: image.disk, segmentBytes, tailBytesMax: 1, appliedIndex: 0 });
-    expect(opening).rejects.toThrow(/format version 3 .*start the version that wrote it/);
-    expect(opening).rejects.toThrow(LogVersionError);
+    await expect(opening).rejects.toThrow(/format version 3 .*start the version that wrote it/);
+    await expect(opening).rejects.toThrow(LogVersionError);
     await opening.catch(() => {});
     expect(image.disk.content(file)).toEqual(before);
   });

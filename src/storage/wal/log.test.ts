@@ -91,7 +91,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
 
     test("a new log cannot be created over an existing one", async () => {
       await (await create()).close();
-      expect(create()).rejects.toThrow(/already/);
+      await expect(create()).rejects.toThrow(/already/);
     });
 
     test("entries of every kind and size and the hard state survive a reopen", async () => {
@@ -272,7 +272,7 @@ function registerLogContract(name: string, makeDisk: () => Disk): void {
       const log = await create();
       const wait = log.append({ entries: entries(1, 5) });
       const closed = log.close();
-      expect(log.append({ entries: [entry(6)] })).rejects.toThrow(LogClosedError);
+      await expect(log.append({ entries: [entry(6)] })).rejects.toThrow(LogClosedError);
       await Promise.all([wait, closed]);
       expect((await reopen(undefined)).recovered.lastIndex).toBe(5);
     });

@@ -568,11 +568,11 @@ describe("failed syncs", () => {
       entries: [{ index: 2, term: 1, kind: "command", data: new Uint8Array(3) }],
     });
     simulated.completeSync();
-    expect(first).rejects.toThrow(LogFailedError);
-    expect(second).rejects.toThrow(LogFailedError);
+    await expect(first).rejects.toThrow(LogFailedError);
+    await expect(second).rejects.toThrow(LogFailedError);
     await ticks();
-    expect(driver.log!.append({ entries: [] })).rejects.toThrow(LogFailedError);
-    expect(driver.log!.cut(0)).rejects.toThrow(LogFailedError);
+    await expect(driver.log!.append({ entries: [] })).rejects.toThrow(LogFailedError);
+    await expect(driver.log!.cut(0)).rejects.toThrow(LogFailedError);
     await driver.log!.close();
     // One write and one sync. There must be no second attempt, and no marker that calls the bytes synced.
     expect(simulated.operations - before).toBe(2);
@@ -728,7 +728,7 @@ describe("a full disk", () => {
           refused++;
           expect(log.lastIndex).toBe(index - 1);
           // A batch that depends on the refused one is refused too, and is not taken for a bug.
-          expect(log.append(batchAt(index + 1))).rejects.toThrow(LogFullError);
+          await expect(log.append(batchAt(index + 1))).rejects.toThrow(LogFullError);
           expect(log.read(1, index, 1e9)).toHaveLength(index - 1);
           simulated.budgetBytes += 100_000;
           await log.append(batchAt(index));
@@ -847,7 +847,9 @@ describe("a full disk", () => {
 
   test("leaves no partial files during log creation, and a later start creates the log", async () => {
     const simulated = new SimulatedDisk(new SeededRng(5), { budgetBytes: 100 });
-    expect(createLog({ directory, disk: simulated, identity, segmentBytes })).rejects.toThrow(LogFullError);
+    await expect(createLog({ directory, disk: simulated, identity, segmentBytes })).rejects.toThrow(
+      LogFullError,
+    );
     expect(logExists(directory, simulated)).toBe(false);
     simulated.budgetBytes = 1e6;
     await createLog({ directory, disk: simulated, identity, segmentBytes });
