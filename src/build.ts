@@ -75,7 +75,7 @@ const scratch = mkdtempSync(join(dirname(outfile), ".build-"));
 const made = join(scratch, "keelson");
 try {
   if (compiler === "aot") resetTimes(join(import.meta.dir, "deploy"));
-  await compile({ entry: join(import.meta.dir, "main.ts"), outfile: made, compiler, target });
+  await compile({ entry: join(import.meta.dir, "main.ts"), outfile: made, compiler, target, order: "use" });
   finish(made);
 } catch (error) {
   process.stderr.write(`build: ${messageOf(error)}\n`);

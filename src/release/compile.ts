@@ -14,7 +14,18 @@ export interface CompileOptions {
   readonly compiler: Compiler;
   /** Another platform than this one. Only "jit" can cross-compile. */
   readonly target?: Bun.Build.CompileTarget | undefined;
+  /** How the AOT compiler arranges the code: as in {@link orderFiles}, or so that the program records a new order. */
+  readonly order?: "use" | "record";
 }
+
+/**
+ * These list the functions that `ctl get` and a member run. The compiler places those next to each other, so fewer pages
+ * of the executable become resident. Outdated entries are ignored. `test/bench/record-order.ts` writes the files.
+ */
+export const orderFiles = {
+  command: join(import.meta.dir, "order/command.txt"),
+  member: join(import.meta.dir, "order/member.txt"),
+} as const;
 
 /** Files named "*-worker.ts" run as Workers, so each is an entry point of its own. */
 function workerFiles(): string[] {
@@ -36,15 +47,18 @@ function deploymentFolders(): string[] {
 }
 
 /** Throws if the compiler reports an error, or a warning that `compiler-warnings.ts` does not list. */
-export async function compile({ entry, outfile, compiler, target }: CompileOptions): Promise<void> {
+export async function compile({ entry, outfile, compiler, target, order }: CompileOptions): Promise<void> {
   // The pinned `bun-types` does not declare these options yet.
   const compilerOptions = {
     aot: compiler === "aot",
+    ...(compiler === "aot" && order === "use" && { aotOrder: Object.values(orderFiles) }),
+    ...(order === "record" && { aotRecordOrder: true }),
     disallowCodeGenerationFromStrings: "strict",
   };
   const result = await Bun.build({
     entrypoints: [entry, ...workerFiles()],
     target: "bun",
+    tsconfig: join(sources, "../tsconfig.build.json"),
     // Output names have no folders, so that "./some-worker.ts" resolves beside the main file in the executable.
     naming: { entry: "[name].[ext]" },
     minify: { whitespace: true, syntax: true },

@@ -15,9 +15,17 @@ export interface Members {
   restart(position: number): Promise<void>;
 }
 
+interface MemberOptions {
+  readonly syncDelayMs?: number;
+  readonly env?: Readonly<Record<string, string>>;
+}
+
 const secure = (url: string): string => url.replace("http:", "https:");
 
-export async function startMembers(bench: Bench, syncDelayMs = 0): Promise<Members> {
+export async function startMembers(
+  bench: Bench,
+  { syncDelayMs = 0, env = {} }: MemberOptions = {},
+): Promise<Members> {
   const ca = new TestCa(bench.scratch);
   const { certFile, keyFile } = ca.issue("member");
   const tlsFlags = ["--", "--peer-"].flatMap((prefix) => [
@@ -32,6 +40,7 @@ export async function startMembers(bench: Bench, syncDelayMs = 0): Promise<Membe
       `--listen-client-urls=${clientUrl},https://127.0.0.1:${ports[position]}`,
       `--listen-peer-urls=${secure(listenPeerUrl)}`,
     ],
+    env,
     // With -D the server keeps the process id, so that its CPU time and memory are measured, not strace's.
     wrapper: syncDelayMs === 0 ? [] : [...slowSyncs(syncDelayMs, "/dev/null"), "-D"],
   });

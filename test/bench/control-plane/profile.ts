@@ -119,7 +119,7 @@ function inOneCluster(
     rows: phases.flatMap((phase) => phase.rows.map((row) => ({ ...row, key: `${phase.name} ${row.key}` }))),
     async run(bench) {
       const options = { ...(bench.quick ? quick : full), ...variant };
-      const members = await startMembers(bench, options.syncDelayMs);
+      const members = await startMembers(bench, variant);
       const pods = bench.objects ?? options.pods;
       using load = await ControlPlaneLoad.start(members, { ...options, pods, perSecond: 50 });
       const measured = new Map<string, Readonly<Record<string, number>>>();
