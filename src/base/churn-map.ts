@@ -4,6 +4,7 @@
  * When JavaScriptCore rebuilds the hash table of a `Map` or `Set`, the old table keeps its entries and points to the
  * new one. Once one table is in the old generation, this chain keeps all later tables and their entries alive until
  * the next full garbage collection. This class breaks the chain by moving to a new `Map` after some deletions.
+ * Only the JIT build and the npm package need this. It makes no measurable difference in the AOT build.
  */
 export class ChurnMap<Key, Value> {
   #map = new Map<Key, Value>();

@@ -33,12 +33,6 @@ export interface ServerEnds {
   readonly auditOutput?: LogOutput | undefined;
 }
 
-/**
- * Dictionary training is postponed for this many rows after startup. Before the JIT compiler has warmed up, it would
- * make the first writes 50 % slower. Installing a snapshot ends the delay early.
- */
-const rowsBeforeTraining = 512;
-
 export async function startMember(
   options: ServerOptions,
   log: Logger,
@@ -48,7 +42,7 @@ export async function startMember(
   peers: Peers,
   beginning: Partial<MemberOptions>,
 ): Promise<Member> {
-  const member = await Member.start(
+  return await Member.start(
     {
       name: options.name,
       nameGiven: options.nameGiven,
@@ -106,6 +100,4 @@ export async function startMember(
       applyObserver: applyObserver(metrics),
     },
   );
-  member.state.store.rows.rowsBeforeTraining = rowsBeforeTraining;
-  return member;
 }

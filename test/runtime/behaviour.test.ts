@@ -66,17 +66,6 @@ test("small byte arrays stay inside the heap until subarray is called", async ()
   expect(viewed).toBeGreaterThan(4e6);
 });
 
-test("the tty_wrap binding distinguishes terminals from pipes", async () => {
-  const output = JSON.stringify(join(import.meta.dir, "../../src/command/framework/output"));
-  const command = [
-    process.execPath,
-    program(`process.exit((await import(${output})).isTerminal(1) ? 3 : 4);`),
-  ];
-  await using terminal = new Bun.Terminal({});
-  expect(await Bun.spawn(command, { terminal }).exited).toBe(3);
-  expect(await Bun.spawn(command).exited).toBe(4);
-});
-
 test("invalid UTF-8 in an argument becomes U+FFFD", async () => {
   const script = String.raw`exec "$0" "$1" "$(printf 'a\377b')"`;
   const child = Bun.spawn([
@@ -125,20 +114,6 @@ test("the thread pool can have more threads than there are cores", async () => {
   const child = Bun.spawn([process.execPath, blocking], { env, timeout: 60_000 });
   await child.exited;
   expect(child.signalCode).toBe("SIGKILL");
-});
-
-test("the runtime settings delay FTL compilation of a function without loops", async () => {
-  const path = program(`
-    const called = (value) => value + 1;
-    (await import("bun:jsc")).noInline(called);
-    for (let count = 0; count < 10_000; ) count = called(count);
-  `);
-  const compiledWith = (settings: Readonly<Record<string, string>>): Promise<string> => {
-    const env = { ...settings, BUN_JSC_useConcurrentJIT: "0", BUN_JSC_reportFTLCompileTimes: "1" };
-    return Bun.spawn([process.execPath, path], { env, stdout: "ignore", stderr: "pipe" }).stderr.text();
-  };
-  expect(await compiledWith({})).toContain("Optimized called");
-  expect(await compiledWith(runtimeSettings)).not.toContain("Optimized called");
 });
 
 test("the variables for garbage collection and memory release are read at startup", async () => {

@@ -2,7 +2,6 @@
  * Text for callers without a login. Masking cannot be complete, so they get only sentences from this source code: nothing
  * from another program, a destination or the configuration. `src/api/README.md` lists where the type is required.
  */
-import { createHash } from "node:crypto";
 
 declare const isPublic: unique symbol;
 export type PublicText = string & { readonly [isPublic]: true };
@@ -20,7 +19,8 @@ export function publicText(
 
 /** A stable label that does not reveal `text`: the first 8 hex digits of its SHA-256. */
 export function opaqueLabelOf(text: string): PublicText {
-  return createHash("sha256").update(text).digest("hex").slice(0, 8) as PublicText;
+  // Every command loads this module, and importing `node:crypto` would slow down its start.
+  return Bun.SHA256.hash(text, "hex").slice(0, 8) as PublicText;
 }
 
 /** An error whose message anybody may read. */

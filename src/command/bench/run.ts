@@ -169,7 +169,7 @@ async function prepareKeys(run: Run): Promise<void> {
   if (problem) throw new Error(`cannot write the keys: ${problem}`);
 }
 
-/** Runs the load without measuring it. Meanwhile the runtimes of client and server compile their hot code. */
+/** Runs the load without measuring it. Meanwhile caches fill, and a JIT build compiles its hot code. */
 async function warmUp(run: Run, mix: ProfileLoad | undefined): Promise<Measurement> {
   const { options } = run;
   const measurement = new Measurement();

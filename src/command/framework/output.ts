@@ -3,6 +3,8 @@
  * longer than running a short command. Writes are blocking, so no output piles up for a slow reader. A pipe gets the
  * exact bytes. For a terminal, control characters are escaped.
  */
+import { writeSync } from "node:fs";
+import { isatty } from "node:tty";
 import { bytesOf, harmless, textOf } from "./byte-text";
 
 /** Standard output cannot be written. */
@@ -14,14 +16,10 @@ export class OutputFailed extends Error {
   }
 }
 
-/** The native function behind `isatty`. Importing `node:tty` instead would load the slow stream modules. */
-const { isTTY } = (
-  process as unknown as { binding(name: "tty_wrap"): { isTTY: (descriptor: number) => boolean } }
-).binding("tty_wrap");
 const terminals: (boolean | undefined)[] = [];
 
 export function isTerminal(descriptor: 1 | 2): boolean {
-  return (terminals[descriptor] ??= isTTY(descriptor));
+  return (terminals[descriptor] ??= isatty(descriptor));
 }
 
 /**
@@ -58,7 +56,6 @@ function write(descriptor: 1 | 2, text: string): boolean {
 }
 
 function writeBytes(descriptor: 1 | 2, bytes: Uint8Array): boolean {
-  const { writeSync } = process.getBuiltinModule("node:fs");
   for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);

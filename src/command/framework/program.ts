@@ -1,4 +1,5 @@
 /** Runs a top-level command: parses its command line, prints help, and maps errors to exit codes. */
+import { readFileSync } from "node:fs";
 import { messageOf } from "../../base/errors";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue } from "../../config/flag-types";
@@ -59,7 +60,7 @@ export async function runProgram(
  */
 function exactWords(words: readonly string[]): readonly string[] {
   if (process.platform !== "linux" || !words.some((word) => word.includes("\ufffd"))) return words;
-  return textOf(process.getBuiltinModule("node:fs").readFileSync("/proc/self/cmdline"))
+  return textOf(readFileSync("/proc/self/cmdline"))
     .split("\0")
     .slice(-words.length - 1, -1);
 }

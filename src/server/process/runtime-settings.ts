@@ -45,14 +45,6 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   // Return freed memory to the system after a second instead of 100 ms. Under load, it is reused within that time.
   MIMALLOC_PURGE_DELAY: "1000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "1000",
-  // Limit inlining. By default, the JIT compiler optimizes the same small functions again in every caller. These limits
-  // reduce compilation time by a third, without slowing down the compiled code.
-  BUN_JSC_globalInliningPlanBudgetForDFG: "300",
-  BUN_JSC_globalInliningPlanBudgetForFTL: "400",
-  BUN_JSC_maximumFunctionForCallInlineCandidateBytecodeCostForFTL: "80",
-  // Delay FTL, the top JIT tier, until a function has been called about four times as often (the default increment is
-  // 15). FTL compiles ten times as slowly as DFG, for a speedup of about 13 %. The threshold for loops is unchanged.
-  BUN_JSC_ftlTierUpCounterIncrementForReturn: "4",
   ...heapGrowthSettings(),
 };
 

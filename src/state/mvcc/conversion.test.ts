@@ -175,13 +175,6 @@ describe("a conversion", () => {
 });
 
 describe("a dictionary", () => {
-  test("is not trained until the given number of rows has been written", () => {
-    const state = compressing();
-    state.store.rows.rowsBeforeTraining = keys;
-    expect([dictionaryIds(fill(state)), compressedRows(state)]).toEqual([[], keys]);
-    expect(dictionaryIds(fill(state))).toEqual([1]);
-  });
-
   const secret = "correct-horse-battery-staple";
   const withSecret = (i: number) => secret + objectValue(i);
 

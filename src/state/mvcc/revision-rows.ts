@@ -71,8 +71,6 @@ export class RevisionRows {
   /** The totals of this table alone. Only valid once the key index is loaded. */
   readonly totals = new RowSum();
   listener: RowsListener | undefined;
-  /** Number of compressible rows still to be appended before appends start to run dictionary training. */
-  rowsBeforeTraining = 0;
   readonly dictionaries: Dictionaries;
   readonly chooser: DictionaryChooser;
   readonly codec: RowCodec;
@@ -148,7 +146,7 @@ export class RevisionRows {
     const sequence = this.journal.position.nextSequence++;
     this.journal.write(16);
     // Training is not batched, because the steps for a whole batch would block the event loop.
-    if (this.codec.mayCompress(record.length) && this.rowsBeforeTraining-- <= 0) this.chooser.train();
+    if (this.codec.mayCompress(record.length)) this.chooser.train();
     this.#queued.push({ sequence, main, sub, record, plain });
     this.#queuedBytes += record.length;
     if (this.#queued.length >= queuedRowsMax || this.#queuedBytes >= queuedBytesMax) this.storeQueued();
