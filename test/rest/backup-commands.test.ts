@@ -348,3 +348,9 @@ test("the status fails as soon as the destination is gone", async () => {
   await ok("backup schedule off --yes");
   expect(await fails("backup schedule show")).toContain("no backups are scheduled");
 });
+
+test("--to accepts a comma-separated list, and keeps a comma within a name", async () => {
+  const to = [scratchDir("first"), scratchDir("second,third")];
+  const schedule = await ok(`backup schedule set --when daily --to ${to.join()} -w json`);
+  expect(JSON.parse(schedule)).toMatchObject({ to });
+});

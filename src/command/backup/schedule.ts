@@ -86,7 +86,9 @@ const setCommand = command({
     ...clusterFlags,
   },
   async run({ flags }) {
-    const { when, to, keep, logInterval, maxAge, noEncryption = false } = flags;
+    const { when, keep, logInterval, maxAge, noEncryption = false } = flags;
+    // A list in the syntax of --backup-to would otherwise be accepted as the name of one directory.
+    const to = flags.to?.flatMap((list) => list.split(/,\s*(?=\/|s3:\/\/)/));
     const recipients = recipientsOf(flags);
     const given = Object.entries({ when, to, keep, logInterval, maxAge }).filter(([, value]) => value);
     const encryption = (recipients.length > 0 || noEncryption) && { recipients };
