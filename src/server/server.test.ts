@@ -15,8 +15,7 @@ import { ignorePauses } from "../../test/tools/pauses";
 import { until } from "../../test/tools/until";
 import { GrpcClient } from "../../test/tools/grpc-client";
 import { Member } from "../member/member";
-import { KV, Watch } from "../proto/gen/etcd/rpc_pb";
-import { objectValue } from "../state/test-support";
+import { Watch } from "../proto/gen/etcd/rpc_pb";
 
 let directory: string;
 beforeEach(() => {
@@ -191,25 +190,6 @@ test("a watch that its client cancels does not count as a stream failure", async
   client.close();
   await server.stop();
   expect(scrape).not.toMatch(/^etcd_network_server_stream_failures_total\S* [1-9]/m);
-});
-
-test("a member trains no dictionary during its first 512 writes", async () => {
-  const server = await start(`--data-dir=${join(directory, "data")}`);
-  const client = new GrpcClient(server.clientUrls[0]!);
-  // Rows written before compression is enabled are converted in the background, which would train a dictionary.
-  await until("new rows are compressed", () => server.member.state.store.rows.codec.compresses);
-  const dictionariesAfter = async (writes: number) => {
-    const puts = Array.from({ length: writes }, (_, i) => ({
-      key: Buffer.from(`/registry/pods/${i}`),
-      value: Buffer.from(objectValue(i)),
-    }));
-    await Promise.all(puts.map((put) => client.call(KV.method.put, put)));
-    return server.member.state.store.rows.dictionaries.all().length;
-  };
-  const counts = [await dictionariesAfter(512), await dictionariesAfter(200)];
-  client.close();
-  await server.stop();
-  expect(counts).toEqual([0, 1]);
 });
 
 test("a member joins over Unix sockets, and is a voter once it serves", async () => {

@@ -17,7 +17,7 @@ import { scratchDir } from "./server";
 import { tokenClientTool } from "./token-client";
 
 /** The shell, and the programs of coreutils that the unit tests may run. */
-const basicPrograms = "sh cat env mkdir mkfifo rmdir sleep stty true".split(" ");
+const basicPrograms = "sh cat cp env mkdir mkfifo rmdir sleep stty true".split(" ");
 
 /** Makes the PATH of the unit tests. With it, a test that needs any other program fails on every machine. */
 export function unitTestPath(): string {

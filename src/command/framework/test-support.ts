@@ -1,5 +1,6 @@
 /** Runs commands inside the test's process. */
 import { spyOn } from "bun:test";
+import * as fs from "node:fs";
 import type { Environment } from "../../config/parse";
 import type { Command } from "./command-line";
 import { runProgram } from "./program";
@@ -20,7 +21,6 @@ export function runCaptured(
   environment: Environment = {},
 ): Promise<Ended> {
   const ended = Promise.allSettled([previous]).then(async () => {
-    const fs = process.getBuiltinModule("node:fs");
     const original = fs.writeSync;
     const texts = { out: "", error: "" };
     const capture = (descriptor: number, bytes: Uint8Array, ...rest: number[]): number => {

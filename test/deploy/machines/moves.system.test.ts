@@ -1,6 +1,8 @@
 /** Machines get other addresses, are copied, and are reused. Only a move may take a member's place. */
 import { expect } from "bun:test";
 import { cpSync } from "node:fs";
+import { join } from "node:path";
+import { noteIn } from "../../../src/config/stored-member";
 import { which } from "../../tools/install";
 import { isFullLevel } from "../../tools/level";
 import { isolatedTest } from "../containers/isolation";
@@ -162,6 +164,10 @@ async function moveTwoMembers(cluster: ReadmeCluster, isByAddress: boolean): Pro
     ["db-2", "10.88.9.2"],
   ] as const) {
     const machine = cluster.on(name);
+    // A member that has just joined stores its own address within two seconds.
+    await eventually(async () =>
+      expect(noteIn(join(machine.home, "default.keelson")).members).toHaveLength(3),
+    );
     await machine.stop();
     await changeAddress(machine, address);
     // DNS has only the old address, and does not know the new name.
