@@ -58,11 +58,13 @@ test("the checksum file matches the executable", () => {
   expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  keelson\n`);
 });
 
-test("the build is reproducible with another directory, name and file times, and without test files", async () => {
+/** Replaces the previous copy, so that the path stays the same and all files get new times. */
+function copyCheckout({ withTests }: { withTests: boolean }): string {
   const checkout = join(folder, "elsewhere");
+  rmSync(checkout, { recursive: true, force: true });
   mkdirSync(checkout);
-  for (const name of ["src", "web", "package.json", "tsconfig.json", "tsconfig.build.json", "bunfig.toml"]) {
-    const filter = (path: string) => !isTestFile(relative(root, path));
+  for (const name of ["src", "web", "package.json", "tsconfig.json", "bunfig.toml"]) {
+    const filter = (path: string) => withTests || !isTestFile(relative(root, path));
     cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
   }
   // Copied, not linked: the bundler resolves links, and the real paths would get
@@ -77,9 +79,25 @@ test("the build is reproducible with another directory, name and file times, and
     if (!isNeeded || tools.test(path) || !existsSync(join(root, path))) continue;
     cpSync(join(root, path), join(checkout, path), { recursive: true });
   }
-  expect(await build(checkout, "--outfile", "other")).toMatchObject({ code: 0 });
-  expect(sum(join(checkout, "other"))).toBe(sum(executable));
-  expect(readFileSync(executable).includes(root)).toBe(false);
+  return checkout;
+}
+
+async function checksumOfBuild(checkout: string, name: string, ...flags: string[]): Promise<string> {
+  const outfile = join(folder, name);
+  expect(await build(checkout, "--outfile", outfile, ...flags)).toMatchObject({ code: 0 });
+  expect(readFileSync(outfile).includes(checkout)).toBe(false);
+  return sum(outfile);
+}
+
+test("the JIT build is reproducible in another directory, under another name and without test files", async () => {
+  const first = await checksumOfBuild(root, "first", "--jit");
+  expect(await checksumOfBuild(copyCheckout({ withTests: false }), "second", "--jit")).toBe(first);
+});
+
+// The AOT compiler's output depends on the path of the checkout; see `runtime.md`.
+test("the AOT build is reproducible with other file times, under another name and without test files", async () => {
+  const first = await checksumOfBuild(copyCheckout({ withTests: true }), "first");
+  expect(await checksumOfBuild(copyCheckout({ withTests: false }), "second")).toBe(first);
 });
 
 test.each([...deploymentKinds])("the executable contains all deployment files for %s", async (kind) => {

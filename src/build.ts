@@ -1,8 +1,7 @@
 /**
  * Builds the executable: `bun src/build.ts [--jit] [--target linux-arm64] [--outfile dist/keelson]`. The result is a
- * single file that needs no other, and it reads no configuration from the working directory. The same sources
- * and the same version of Bun give the same bytes, in whatever folder they are built. The checksum is written
- * beside the executable, in the format of `sha256sum -c`.
+ * single file that needs no other, and it reads no configuration from the working directory. The same sources at the
+ * same path give the same bytes. The checksum is written beside the executable, in the format of `sha256sum -c`.
  */
 import { createHash } from "node:crypto";
 import {

@@ -58,7 +58,7 @@ export async function compile({ entry, outfile, compiler, target, order }: Compi
   const result = await Bun.build({
     entrypoints: [entry, ...workerFiles()],
     target: "bun",
-    tsconfig: join(sources, "../tsconfig.build.json"),
+    tsconfig: join(import.meta.dir, "tsconfig.build.json"),
     // Output names have no folders, so that "./some-worker.ts" resolves beside the main file in the executable.
     naming: { entry: "[name].[ext]" },
     minify: { whitespace: true, syntax: true },
