@@ -2,6 +2,7 @@
 import { encryptBytes } from "../base/crypto/age/stream";
 import { refuse } from "../base/errors";
 import type { LogIndex } from "../base/ids";
+import { storedClockJumps } from "../state/history/clock-jumps";
 import { archivedData, commandOf, replacesStore } from "./archived-entry";
 import type { Catalog } from "./catalog";
 import type { Leader } from "./leader";
@@ -121,7 +122,7 @@ export class Archiver {
         : {
             lastIndex: next - 1,
             revision: this.leader.revisionBeforeRestore(next) ?? 0,
-            untilMs: Math.max(0, proposedAtMs - 1),
+            untilMs: Math.max(0, this.#earliestTimeOf(proposedAtMs) - 1),
           };
     let segment: Segment = { series: this.series, firstIndex, ...reached };
     const hash = reached === end ? this.#hasher.unrecorded : undefined;
@@ -142,6 +143,17 @@ export class Archiver {
     this.index = segment.lastIndex;
     this.untilMs = Math.max(this.untilMs ?? 0, segment.untilMs);
     return goesOn;
+  }
+
+  /**
+   * An entry from a period of disagreeing clocks may be dated too late. If a gap follows the entry, a replay never
+   * reaches the record of that period, so the segment must not claim to cover it.
+   */
+  #earliestTimeOf(proposedAtMs: number): number {
+    const starts = storedClockJumps(this.leader.state.namedRecords)
+      .filter(({ end }) => end === undefined || proposedAtMs <= end.atMs)
+      .map(({ fromMs }) => Math.floor(fromMs));
+    return Math.min(proposedAtMs, ...starts);
   }
 }
 

@@ -92,3 +92,19 @@ test("a damaged segment names the newest revision before it, and does not block 
   expect(await revisionAt(timeMs)).toBe(2);
   await expect(revisionAt(cluster.nowMs)).rejects.toThrow("intact point, use --to-revision 2");
 });
+
+test("a restore that was dated by a clock that was ahead does not extend the log before it", async () => {
+  const { cluster, archive, record, revisionAt } = await archiving();
+  cluster.put("before");
+  const fromMs = (cluster.nowMs += 2_000);
+  cluster.nowMs += 30_000;
+  cluster.apply({ operation: { case: "restore", value: { id: "a" } } });
+  const end = { atMs: cluster.nowMs, revision: 2 };
+  cluster.nowMs -= 30_000;
+  record([{ fromMs, fromRevision: 2, offsetMs: -30_000, end }]);
+  cluster.put("after");
+  cluster.nowMs += 40_000;
+  await archive();
+  await expect(revisionAt(fromMs + 5_000)).rejects.toThrow("the archived log");
+  expect(await revisionAt(fromMs - 1_000)).toBe(2);
+});

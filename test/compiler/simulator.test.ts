@@ -45,9 +45,9 @@ test.each([
   const seeds = numbered(count, { seconds, managed: mode === "managed", recordsContents: true });
   const actual = await run(`${mode}, compiled`, seeds, compiled);
   const expected = await run(`${mode}, sources`, seeds);
-  expect(failures(expected)).toEqual([]);
   expect(actual).toHaveLength(count);
   for (const [at, result] of actual.entries()) expect(result, `seed ${result.seed}`).toEqual(expected[at]!);
+  expect(failures(expected)).toEqual([]);
   // A checksum that received no data would always be equal.
   for (const kind of ["files", "rows", "responses"] as const)
     expect(new Set(actual.map(({ contents }) => contents?.[kind])).size).toBeGreaterThan(count / 2);
