@@ -1,11 +1,17 @@
 /** Mistakes that would leave two clusters with the same ids, or none. */
 import { afterEach, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
+import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { untilMembersAgree } from "../tools/agreement";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
-import { newManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
+import {
+  type ManagedCluster,
+  newManagedCluster,
+  readiness,
+  startManagedCluster,
+  waitsWith,
+} from "../tools/managed-cluster";
 import { ensureReleased } from "../tools/released";
-import { untilAnswered } from "../tools/until";
+import { until, untilAnswered } from "../tools/until";
 
 let cluster: Cluster;
 afterEach(() => cluster.kill());
@@ -112,10 +118,9 @@ test("a member that joins a forced one on 0.5.0 refuses the lost times after its
   expect(await response.text()).toContain("recovered after that time");
 });
 
-test("a repair keeps the writes that were left behind by a force and a join outside managed mode", async () => {
-  const managed = (cluster = await startManagedCluster({ size: 3 }));
+/** m1 must be stopped. It is forced outside managed mode, without a write that m2 has. */
+async function expectRepairToKeepWrites(managed: ManagedCluster): Promise<void> {
   const [m1, m2, m3] = managed.members as [ClusterMember, ClusterMember, ClusterMember];
-  await m1.stop();
   await (await cluster.etcdctl([m2])).ok(["put", "newer", "1"]);
   await m2.kill();
   await managed.wipe(m3);
@@ -130,7 +135,33 @@ test("a repair keeps the writes that were left behind by a force and a join outs
   expect(readdirSync(m2.dataDir)).toContain("set-aside-1-kept");
   const forkOf = ({ dataDir }: ClusterMember) =>
     JSON.parse(readFileSync(`${dataDir}/managed.json`, "utf8")).note.fork;
+  await until("m3 has stored the fork", () => forkOf(m3) !== undefined);
   expect([forkOf(m2), forkOf(m3)]).toEqual([forkOf(m1), forkOf(m1)]);
+}
+
+test("a repair keeps the writes that were left behind by a force and a join outside managed mode", async () => {
+  const managed = (cluster = await startManagedCluster({ size: 3 }));
+  const m1 = managed.members[0]!;
+  await untilAnswered("m1 has the cluster's record", async () =>
+    (await (await fetch(`${m1.clientUrl}/api/v1/managed`)).text()).includes('"formed"'),
+  );
+  await m1.stop();
+  await expectRepairToKeepWrites(managed);
+});
+
+test("a repair also keeps them if the forced member stopped before the cluster had a record", async () => {
+  const managed = (cluster = await newManagedCluster({ size: 3 }));
+  // The leader creates the record at its first heartbeat, so m1 has time to stop.
+  const flags = ["--heartbeat-interval=5000", "--election-timeout=50000"];
+  await Promise.all(managed.members.map((member) => managed.launch(member, { flags })));
+  await until("all members have a database", () =>
+    managed.members.every(({ dataDir }) => existsSync(`${dataDir}/state-1`)),
+  );
+  await cluster.kill();
+  const others = managed.members.slice(1);
+  for (const member of others) await managed.launch(member);
+  await until("m2 is ready", async () => (await readiness(others[0]!)) === "ok");
+  await expectRepairToKeepWrites(managed);
 });
 
 test("managed members that all restart at new addresses find each other", async () => {

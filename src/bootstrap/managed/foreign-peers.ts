@@ -62,7 +62,7 @@ export class ForeignPeers {
 
   constructor(
     private readonly member: MemberWith<"cluster" | "membership" | "requests" | "state">,
-    private readonly own: { readonly incarnation: string; readonly forkId: string },
+    private readonly own: { readonly incarnation: string; readonly forkId: () => string },
     private readonly options: NodeOptions,
     private readonly clock: NodeIo["clock"],
   ) {}
@@ -166,7 +166,7 @@ export class ForeignPeers {
   }
 
   #isOtherFork({ id, forkId }: NonNullable<Hello["cluster"]>): boolean {
-    return id === hexId(this.member.clusterId) && forkId !== this.own.forkId;
+    return id === hexId(this.member.clusterId) && forkId !== this.own.forkId();
   }
 
   /** Whether the peer runs a member that this history has never had. */

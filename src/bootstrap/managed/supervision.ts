@@ -61,7 +61,7 @@ export class Supervision {
     private readonly contacts: Contacts,
     private readonly incarnation: string,
   ) {
-    const forkId = (volume.note.fork ?? member.managed.record?.fork)?.id ?? "";
+    const forkId = () => (volume.note.fork ?? member.managed.record?.fork)?.id ?? "";
     this.#peers = new ForeignPeers(member, { incarnation, forkId }, options, io.clock);
   }
 

@@ -250,7 +250,10 @@ export class Controller {
               `data${formed.hadData === true ? " other than the restored snapshot" : ""}${formed.isRestored && restored !== undefined ? `; ${restoredText(restored)}` : ""}`,
           };
     const lists = { joins: [], departed: [], repairs: [], steps: [] };
-    await this.#write({ record: { size, isPaused: false, isShrinking: false, ...lists }, step });
+    // A member that was forced before the record existed has its fork only on its own volume.
+    const [fork] = state.cluster.members().flatMap(({ ID }) => this.#probes.answerOf(ID)?.fork ?? []);
+    const record = { size, isPaused: false, isShrinking: false, ...lists, ...(fork && { fork }) };
+    await this.#write({ record, step });
     return true;
   }
 

@@ -347,7 +347,8 @@ export class ManagedCluster {
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
     const flags = managed && { size: managed.size, hasPartialList: managed.hasPartialList === true };
-    return { ...flags, ...this.recoveryFlags, isHealthy, appliedIndex: state.appliedIndex, notices };
+    const fork = managed?.fork && { fork: managed.fork };
+    return { ...flags, ...this.recoveryFlags, ...fork, isHealthy, appliedIndex: state.appliedIndex, notices };
   }
 
   /** Resolves with undefined if the leader agrees. */

@@ -179,6 +179,8 @@ export const ProbeShape = Type.Object({
   listedPeers: Type.Optional(Type.Array(ListedPeerShape)),
   /** True if `--restore-from` is set. */
   restores: Type.Optional(Type.Boolean()),
+  /** The latest forced recovery that its data descends from. Absent up to release 0.6.0. */
+  fork: Type.Optional(ForkShape),
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),
   appliedIndex: Type.Integer(),
