@@ -55,8 +55,10 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
   await put(base, "a", "backed-up");
   await visit(page, `${base}/ui/backups`);
   await follow("Schedule backups");
-  await schedule("s3://missing", clickRefused);
-  expect(await page.locator("#to-problem").innerText()).toContain("the bucket does not exist");
+  for (const destinations of ["s3://missing", `${bucket},s3://missing`]) {
+    await schedule(destinations, clickRefused);
+    expect(await page.locator("#to-problem").innerText()).toContain("the bucket does not exist");
+  }
   await schedule(bucket);
   await page.getByText("Up to date").waitFor();
   await press("Back up now");

@@ -1,5 +1,11 @@
 /** `keelson backup schedule`: shows, sets and removes the backup schedule of a running cluster. */
-import { BadSchedule, checkSchedule, keepDefault, scheduleTexts } from "../../config/backups/schedule";
+import {
+  BadSchedule,
+  checkSchedule,
+  keepDefault,
+  scheduleTexts,
+  splitDestinations,
+} from "../../config/backups/schedule";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { BackupScheduleJson } from "../../rest/operations/backups";
@@ -87,8 +93,7 @@ const setCommand = command({
   },
   async run({ flags }) {
     const { when, keep, logInterval, maxAge, noEncryption = false } = flags;
-    // A list in the syntax of --backup-to would otherwise be accepted as the name of one directory.
-    const to = flags.to?.flatMap((list) => list.split(/,\s*(?=\/|s3:\/\/)/));
+    const to = flags.to?.flatMap(splitDestinations);
     const recipients = recipientsOf(flags);
     const given = Object.entries({ when, to, keep, logInterval, maxAge }).filter(([, value]) => value);
     const encryption = (recipients.length > 0 || noEncryption) && { recipients };

@@ -101,3 +101,8 @@ function checkDuration(text: string, word: string): void {
   if (text !== word && (parseDurationMs(text) ?? 0) < 1_000)
     throw new BackupError("invalid", `"${text}" must be "${word}" or a duration of at least 1s, such as 5m`);
 }
+
+/** Splits a list in the syntax of --backup-to, which would otherwise be accepted as the name of one directory. */
+export function splitDestinations(list: string): string[] {
+  return list.split(/,\s*(?=\/|s3:\/\/)/);
+}

@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** The forms that set and stop the backup schedule. */
-import { BadSchedule, keepDefault } from "../../../config/backups/schedule";
+import { BadSchedule, keepDefault, splitDestinations } from "../../../config/backups/schedule";
 import { containsIdentity } from "../../../base/crypto/age/keys";
 import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../destination/options";
@@ -107,7 +107,7 @@ function posted({ form }: PostRequest): { values: Values; version: number } {
       .filter((line) => line.trim() !== "");
   const values = {
     when: text("when"),
-    to: lines("to"),
+    to: lines("to").flatMap(splitDestinations),
     keep: text("keep"),
     logInterval: text("logInterval"),
     maxAge: text("maxAge"),
