@@ -63,8 +63,9 @@ class Grams {
 
   /** Counts the grams of the sample at [from, to). */
   count(from: number, to: number): void {
-    for (let at = from; at + gramBytes <= to; at++) {
-      const gram = this.#find(at);
+    let gram = 0;
+    for (let at = from | 0; at + gramBytes <= to; at = (at + 1) | 0) {
+      gram = this.#find(at, this.#gramAt[gram + 1]! | 0) | 0;
       this.#gramAt[at] = gram;
       if (this.#lastSample[gram] === to) continue;
       this.#lastSample[gram] = to;
@@ -72,10 +73,17 @@ class Grams {
     }
   }
 
-  #find(at: number): number {
+  /**
+   * `guess` is the gram that followed the previous gram at its first occurrence. Within shared content it is usually
+   * right, which saves a lookup in the table, and with it a cache miss.
+   */
+  #find(at: number, guess: number): number {
     const words = this.#words;
     const low = words.getInt32(at, true);
     const high = words.getInt32(at + 4, true);
+    // A position that has not been counted has the gram 0.
+    if (guess > 0 && words.getInt32(guess, true) === low && words.getInt32(guess + 4, true) === high)
+      return guess;
     const home = gramHash(low, high) >>> (32 - tableBits);
     // The search is bounded, because a client could choose values whose hashes collide.
     for (let tries = 0; tries < 16; tries++) {
