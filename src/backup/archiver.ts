@@ -146,8 +146,8 @@ export class Archiver {
   }
 
   /**
-   * An entry from a period of disagreeing clocks may be dated too late. If a gap follows the entry, a replay never
-   * reaches the record of that period, so the segment must not claim to cover it.
+   * Returns the earliest time at which an entry may really have been proposed. During a clock jump, its timestamp may be
+   * too late. A restore cannot detect that if the archive has a gap after the entry, because the jump is recorded later.
    */
   #earliestTimeOf(proposedAtMs: number): number {
     const starts = storedClockJumps(this.leader.state.namedRecords)

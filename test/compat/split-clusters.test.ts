@@ -118,7 +118,10 @@ test("a member that joins a forced one on 0.5.0 refuses the lost times after its
   expect(await response.text()).toContain("recovered after that time");
 });
 
-/** m1 must be stopped. It is forced outside managed mode, without a write that m2 has. */
+/**
+ * Writes a key while m1 is down, and then recovers the cluster from m1 with --force-new-cluster. When m2 rejoins, it must
+ * retain its old data, which has the only copy of that key. The caller must stop m1 first.
+ */
 async function expectRepairToKeepWrites(managed: ManagedCluster): Promise<void> {
   const [m1, m2, m3] = managed.members as [ClusterMember, ClusterMember, ClusterMember];
   await (await cluster.etcdctl([m2])).ok(["put", "newer", "1"]);
@@ -151,7 +154,7 @@ test("a repair keeps the writes that were left behind by a force and a join outs
 
 test("a repair also keeps them if the forced member stopped before the cluster had a record", async () => {
   const managed = (cluster = await newManagedCluster({ size: 3 }));
-  // The leader creates the record at its first heartbeat, so m1 has time to stop.
+  // Long Raft timers delay the creation of the managed record until the members have been killed.
   const flags = ["--heartbeat-interval=5000", "--election-timeout=50000"];
   await Promise.all(managed.members.map((member) => managed.launch(member, { flags })));
   await until("all members have a database", () =>

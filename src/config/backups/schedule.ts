@@ -102,7 +102,7 @@ function checkDuration(text: string, word: string): void {
     throw new BackupError("invalid", `"${text}" must be "${word}" or a duration of at least 1s, such as 5m`);
 }
 
-/** Splits a list in the syntax of --backup-to, which would otherwise be accepted as the name of one directory. */
+/** Splits a comma-separated list of destinations. A comma is part of a name unless "/" or "s3://" follows it. */
 export function splitDestinations(list: string): string[] {
   return list.split(/,\s*(?=\/|s3:\/\/)/);
 }

@@ -250,7 +250,8 @@ export class Controller {
               `data${formed.hadData === true ? " other than the restored snapshot" : ""}${formed.isRestored && restored !== undefined ? `; ${restoredText(restored)}` : ""}`,
           };
     const lists = { joins: [], departed: [], repairs: [], steps: [] };
-    // A member that was forced before the record existed has its fork only on its own volume.
+    // A forced recovery that preceded this record is known only to the member that performed it. The record must include
+    // it, or a repair would delete the data of a removed member, which may contain writes that the cluster lacks.
     const [fork] = state.cluster.members().flatMap(({ ID }) => this.#probes.answerOf(ID)?.fork ?? []);
     const record = { size, isPaused: false, isShrinking: false, ...lists, ...(fork && { fork }) };
     await this.#write({ record, step });

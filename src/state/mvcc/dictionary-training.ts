@@ -74,14 +74,14 @@ class Grams {
   }
 
   /**
-   * `guess` is the gram that followed the previous gram at its first occurrence. Within shared content it is usually
-   * right, which saves a lookup in the table, and with it a cache miss.
+   * Returns the gram that starts at `at`, and adds it to the table if it is new. Samples repeat long runs of bytes, so
+   * the caller can usually predict the result. A correct `guess` avoids the table lookup, which tends to miss the CPU cache.
    */
   #find(at: number, guess: number): number {
     const words = this.#words;
     const low = words.getInt32(at, true);
     const high = words.getInt32(at + 4, true);
-    // A position that has not been counted has the gram 0.
+    // 0 means that there is no prediction, because `#gramAt` is initially filled with zeros.
     if (guess > 0 && words.getInt32(guess, true) === low && words.getInt32(guess + 4, true) === high)
       return guess;
     const home = gramHash(low, high) >>> (32 - tableBits);
