@@ -35,7 +35,7 @@ export type CheckpointJob =
   | { readonly kind: "begin-erasure" | "end-erasure" }
   /** Erases up to `pagesMax` pages. Must directly follow a complete checkpoint, and there must be no image. */
   | { readonly kind: "erase"; readonly pagesMax: number }
-  /** Makes the erased pages durable. */
+  /** Syncs the database file. */
   | { readonly kind: "sync" }
   /** Closes the Worker's files. No job may follow. */
   | { readonly kind: "close" };

@@ -228,9 +228,12 @@ class WorkerJobs implements DatabaseJobs {
     const { logPages } = await this.#pass();
     // Under load, PASSIVE checkpoints rarely let SQLite reuse its WAL from the start. So when the WAL is large,
     // transactions are paused for a RESTART checkpoint.
-    if (logPages * pageBytes > walBytesMax && !this.state.pending) {
-      await this.#whileHolding(() => this.#restart());
-    }
+    if (logPages * pageBytes <= walBytesMax) return this.#covered;
+    // Under load, they also leave the database file unsynced. Without these two steps, the pause would include writing
+    // all of the WAL's pages to the disk.
+    await this.#syncFile();
+    await this.#pass();
+    if (!this.state.pending) await this.#whileHolding(() => this.#restart());
     return this.#covered;
   }
 
@@ -303,12 +306,16 @@ class WorkerJobs implements DatabaseJobs {
 
   async #erase(): Promise<ErasureProgress> {
     const progress = await this.#worker.run<ErasureProgress>({ kind: "erase", pagesMax: erasedPagesMax });
+    await this.#syncFile();
+    return progress;
+  }
+
+  async #syncFile(): Promise<void> {
     await this.#worker.run({ kind: "sync" }).catch((error: unknown) => {
       // Callers retry after a DatabaseFullError. A failed sync must not be retried, so it gets another error type.
       this.#broken = new DatabaseJobError(messageOf(error));
       throw this.#broken;
     });
-    return progress;
   }
 
   /**
