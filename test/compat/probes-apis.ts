@@ -45,7 +45,8 @@ export const apiProbes: readonly Probe[] = [
       const data = Buffer.concat(blobs.map(({ blob }) => blob));
       expect(data.length % 512).toBe(0);
       expect(createHash("sha256").update(data).digest()).toEqual(Buffer.from(digest?.blob ?? []));
-      expect(blobs.every(({ blob }) => blob.length <= 32 * 1024)).toBe(true);
+      // etcd sends 32 KiB in a message, and Keelson 256 KiB.
+      expect(blobs.every(({ blob }) => blob.length <= 256 * 1024)).toBe(true);
       let left = BigInt(data.length);
       for (const { blob, remainingBytes } of blobs) {
         left -= BigInt(blob.length);

@@ -46,8 +46,12 @@ type SnapshotStream = ServerStream<typeof SnapshotRequestSchema, typeof Snapshot
 
 /** How many key versions are hashed before yielding to the event loop. */
 const hashSliceRows = 2_000;
-/** How many database bytes one SnapshotResponse carries. */
-const blobBytes = 32 * 1024;
+/**
+ * How many database bytes one SnapshotResponse carries. gRPC clients accept 4 MiB by default. The gateway keeps etcd's
+ * size, because many readers of lines and WebSocket messages accept only 64 KiB.
+ */
+const grpcBlobBytes = 256 * 1024;
+const gatewayBlobBytes = 32 * 1024;
 const digestBytes = 32;
 /** Pre-encoded pieces of a SnapshotResponse: the protobuf tags of two fields, and the whole `version` field. */
 const [remainingBytesTag, blobTag] = [0x10, 0x1a];
@@ -230,6 +234,7 @@ export class MaintenanceService {
       snapshot = await this.member.storage.snapshots.pin((listener) => call.onCancel(listener), "sequential");
       const taken = { takenAtMs: Date.now(), revision: snapshot.revision };
       const databaseBytes = snapshot.bytes - digestBytes;
+      const blobBytes = stream.isGateway === true ? gatewayBlobBytes : grpcBlobBytes;
       let offset = 0;
       const stalled = this.#whenStalled(() => offset, call);
       // `snapshot.pieces` overwrites its buffers as it goes. That is safe, because gRPC and the gateway both copy a
