@@ -50,6 +50,22 @@ export interface Call {
   readonly cleanupCaller?: Caller;
   /** Throws `overloaded` if the responses that clients have not read yet leave no space for a large one of `bytes`. */
   refuseBesideUnread?(bytes: number): void;
+  /** Present if the client has called Range, and the transport can start to send a response that is incomplete. */
+  readonly partSender?: PartSender | undefined;
+}
+
+/**
+ * Sends one response message in parts. The handler returns the last part as an `EncodedMessage`. If it throws instead,
+ * the message stays shorter than announced, so no client can mistake it for a complete response.
+ */
+export interface PartSender {
+  /**
+   * Announces the size of the message. `memoryBytes` count as an unread response until the call ends.
+   * Throws `overloaded` if there is no space for them.
+   */
+  beginParts(totalBytes: number, memoryBytes: number): void;
+  /** Resolves when the connection has taken the part or the call has ended. Its memory can then be reused. */
+  sendPart(part: Uint8Array): Promise<void>;
 }
 
 /** The parts of a client's call that the request statistics use. */

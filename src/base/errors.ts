@@ -153,6 +153,10 @@ export const refusals = {
   rangeTooLarge: resourceExhausted(
     "keelson: range requires more than half of the member's memory: read it in pages with a limit",
   ),
+  /** Only Keelson has this error. */
+  rangeExceedsMessage: resourceExhausted(
+    "keelson: range exceeds the 4 GiB of a gRPC message: read it in pages with a limit",
+  ),
   /** Only Keelson has this error. It is the cancel reason of a watch that was not created. */
   tooManyWatchers: resourceExhausted(
     "keelson: too many watchers (limit: 100,000 per stream, and a quarter of the member's memory in total): " +

@@ -53,6 +53,13 @@ export class FairGate {
     }
   }
 
+  /** Like {@link pass}, but resolves with a function that frees the slot. That function may be called more than once. */
+  enter(call: Requester & Cancelable): Promise<() => void> {
+    const entered = Promise.withResolvers<() => void>();
+    this.pass(() => new Promise<void>((free) => entered.resolve(free)), call).catch(entered.reject);
+    return entered.promise;
+  }
+
   async #wait(flow: Flow, share: Share<() => void>, call: Requester & Cancelable): Promise<void> {
     const { waitingMax, backlogged, monotonicMs, waited } = this.options;
     if (this.queue.size >= waitingMax * (share.waiting > 0 ? 1 : 2)) throw refuse("overloaded");

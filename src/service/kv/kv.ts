@@ -3,7 +3,6 @@ import type { MemberWith } from "../../member/member";
 import type { SlowApplyFields } from "../../member/slow-apply";
 import { refuse, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import { loneRangeBytesMax, unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
 import type {
   CompactionRequest,
   CompactionResponse,
@@ -24,12 +23,12 @@ import { type Call, type ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { encodeDeleteRange, encodePut, encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import { encodeDeletedRecords, encodeTxn, isLargeTxn, sizeOf } from "./encode-txn";
-import type { FairGate } from "../../member/scheduling/fair-gate";
 import type { JobContext } from "../jobs";
 import { LargeResponses } from "./large-responses";
 import { checkRead, checkReadTxn } from "../auth/permissions";
-import { RecordChunks } from "./record-chunks";
-import { type Found, RangeMeter } from "./range-meter";
+import { type LargeRangeLimits, LargeRanges, sliceMs } from "./large-ranges";
+import { checkWanted, ReadPace } from "./read-pace";
+import { RangeMeter } from "./range-meter";
 import { firstKeysOf } from "../../state/txn/first-keys";
 import { keysIn, TracedReadIndex } from "./tracing";
 import { RangeStreams, refuseUnstreamable } from "./range-stream";
@@ -48,36 +47,15 @@ const rangeAtOnceBytesMax = 4 * 1024 ** 2;
  * loop for seconds.
  */
 const turnBytesMax = 2 * 1024 ** 2;
-/**
- * Limits for one slice of a large range. They keep a slice under a millisecond, and the garbage collector can run
- * between slices.
- */
-const sliceKeysMax = 256;
-const sliceBytesMax = 512 * 1024;
-/**
- * A large range is read for this long, slice by slice, before it yields to the event loop. A concurrent put takes several
- * event-loop turns, so it is delayed by a multiple of this time.
- */
-const sliceMs = 1.5;
-/** How many large ranges are read at the same time. Further ones wait. */
-const largeRangesMax = 4;
-
 /** Receiving and answering a request costs about as much as reading this many rows. */
 const requestRows = 5;
 
 /** The fields of a stored key-value. The byte arrays belong to the store and must not be changed. */
 export type KeyParts = Omit<KeyValue, "$typeName" | "$unknown">;
 
-interface KvServiceOptions {
+interface KvServiceOptions extends LargeRangeLimits {
   readonly txnOpsMax: number;
   readonly requestBytesMax: number;
-  /**
-   * Limits the total bytes of the large ranges that are being read. A range that takes the total over the limit is
-   * refused, unless no other large range is being read.
-   */
-  readonly rangeBytesMax?: number;
-  /** A larger range is refused even if no other is being read. */
-  readonly loneRangeBytesMax?: number;
   /** Called for reads that took longer than the member's `warningApplyMs`. */
   readonly slowRead?: (fields: SlowApplyFields) => void;
 }
@@ -86,9 +64,7 @@ export class KvService {
   readonly largeResponses = new LargeResponses();
   readonly #member: Host;
   readonly #options: KvServiceOptions;
-  readonly #largeRanges: FairGate;
-  /** Bytes of the large ranges that are being read. */
-  #rangeBytes = 0;
+  readonly #largeRanges: LargeRanges;
   readonly #streams: RangeStreams;
   readonly #meter: RangeMeter;
   readonly #readIndex: TracedReadIndex;
@@ -101,10 +77,11 @@ export class KvService {
   constructor(member: Host, options: KvServiceOptions) {
     this.#member = member;
     this.#options = options;
-    this.#largeRanges = member.scheduler.gate(largeRangesMax, waitingRangesMax, { reserves: true });
-    this.#streams = new RangeStreams(member, options.requestBytesMax);
     this.#readIndex = new TracedReadIndex(member);
     this.#meter = new RangeMeter(member, options.slowRead ?? (() => {}));
+    const pace = new ReadPace(member);
+    this.#largeRanges = new LargeRanges(member, pace, this.#meter, options);
+    this.#streams = new RangeStreams(member, pace, options.requestBytesMax);
   }
 
   /** The most operations, and the most comparisons, that one transaction may have. */
@@ -127,7 +104,7 @@ export class KvService {
     if (call.canceled) throw refuse("canceled");
     this.#admitRead(request, call);
     const answer = this.#rangeAtOnce(request, call);
-    if (answer === undefined) return this.#largeRanges.pass(() => this.#rangeInSlices(request, call), call);
+    if (answer === undefined) return this.#largeRanges.answer(request, call);
     const { revision, records, more, count } = answer;
     const chunks = [this.#member.headers.field(revision)];
     if (records.length > 0) {
@@ -161,7 +138,7 @@ export class KvService {
    */
   async #turn(call: Call): Promise<void> {
     await this.#nextTurn;
-    this.#checkWaiting(call);
+    checkWanted(this.#member, call);
   }
 
   /**
@@ -172,7 +149,7 @@ export class KvService {
     const beganAtMs = this.#meter.begins(request);
     try {
       const answer = this.#readAtOnce(request);
-      // Too large: `#rangeInSlices` will read the range and record its duration.
+      // Too large: `#largeRanges` will read the range and record its duration.
       if (answer === undefined) return undefined;
       const tookMs = this.#meter.ended(request, beganAtMs, answer);
       trace?.worked(beganAtMs, tookMs, answer.records.length);
@@ -203,68 +180,6 @@ export class KvService {
     } finally {
       sliced.close();
     }
-  }
-
-  async #rangeInSlices(request: RangeRequest, call: Call): Promise<EncodedMessage> {
-    // Check permissions again. They may have changed while this request was queued behind other large ranges.
-    checkRead(this.#member, call, request.key, request.rangeEnd);
-    this.#member.health.consistency.refuseWhenDamaged();
-    const beganAtMs = this.#meter.begins(request);
-    try {
-      const { message, found } = await this.#gather(request, call);
-      this.#meter.ended(request, beganAtMs, found);
-      return message;
-    } catch (error) {
-      if (error instanceof StoreError) this.#meter.ended(request, beganAtMs, error);
-      throw error;
-    }
-  }
-
-  async #gather(request: RangeRequest, call: Call): Promise<{ message: EncodedMessage; found: Found }> {
-    const bytesMax = this.#options.rangeBytesMax ?? unreadRangeBytesMax;
-    const sliced = this.#member.state.keys.rangeSliced(request);
-    let keys = 0;
-    /** This range's share of `#rangeBytes`. */
-    let heldBytes = 0;
-    try {
-      const chunks = new RecordChunks(this.#member.headers.field(sliced.revision), rangeRecordTag);
-      let sinceMs = this.#member.monotonicMs();
-      let slicedAtMs = sinceMs;
-      let chargedBytes = 0;
-      for (;;) {
-        const { records, done, more, count } = sliced.nextLazily(sliceKeysMax, sliceBytesMax);
-        chunks.add(records);
-        keys += records.length;
-        const { bytes } = chunks;
-        this.#rangeBytes += bytes + sliced.sortedBytes - heldBytes;
-        heldBytes = bytes + sliced.sortedBytes;
-        if (heldBytes > (this.#options.loneRangeBytesMax ?? loneRangeBytesMax)) throw refuse("rangeTooLarge");
-        if (this.#rangeBytes > bytesMax && this.#rangeBytes > heldBytes && heldBytes > 0)
-          throw refuse("overloaded");
-        const nowMs = this.#member.monotonicMs();
-        call.trace?.worked(slicedAtMs, nowMs - slicedAtMs, records.length);
-        slicedAtMs = nowMs;
-        if (done) return { message: chunks.finish(encodeRangeEnd(more, count)), found: { keys, bytes } };
-        if (nowMs - sinceMs < sliceMs) continue;
-        await this.#yieldToOthers(call, nowMs - sinceMs, bytes - chargedBytes);
-        chargedBytes = bytes;
-        slicedAtMs = sinceMs = this.#member.monotonicMs();
-      }
-    } finally {
-      sliced.close();
-      this.#rangeBytes -= heldBytes;
-    }
-  }
-
-  /** Lets other work run. Throws if the call was canceled or the member stops. */
-  async #yieldToOthers(call: Call, tookMs: number, bytes = 0): Promise<void> {
-    await this.#member.scheduler.nextSlice(call, tookMs, bytes);
-    this.#checkWaiting(call);
-  }
-
-  #checkWaiting(call: Call): void {
-    if (this.#member.stopping) throw refuse("stopped");
-    if (call.canceled) throw refuse("canceled");
   }
 
   /** Streams the result of a range request as several responses. See {@link RangeStreams}. */
@@ -398,7 +313,7 @@ export class KvService {
       const response = isDelayed ? await scheduler.read(call, read) : read();
       if (response !== undefined) return response;
     }
-    return this.#largeRanges.pass(() => this.#readTxnInSlices(request, call), call);
+    return this.#largeRanges.gate.pass(() => this.#readTxnInSlices(request, call), call);
   }
 
   /** Returns an upper bound on the number of keys scanned by a transaction's range operations. */
@@ -441,7 +356,7 @@ export class KvService {
         const sinceMs = this.#member.monotonicMs();
         const response = this.#nextSlice(sliced, call);
         if (response !== undefined) return this.#withHeader(response, revision);
-        await this.#yieldToOthers(call, this.#member.monotonicMs() - sinceMs);
+        await this.#largeRanges.yieldToOthers(call, this.#member.monotonicMs() - sinceMs);
       }
     } finally {
       sliced.close();

@@ -4,7 +4,6 @@
  * part must not be empty. Therefore a part is sent only once it is known whether more keys follow.
  */
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import type { Revision } from "../../base/ids";
 import { unreadRangeBytesMax, waitingRangesMax } from "../../base/limits";
 import type { MemberWith } from "../../member/member";
 import {
@@ -21,10 +20,10 @@ import { type Call, type ServerStream } from "../../api/call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { checkRead, checkStillReadable } from "../auth/permissions";
 import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
-import { Gate } from "../../api/gate";
+import type { ReadPace } from "./read-pace";
 import type { FairGate } from "../../member/scheduling/fair-gate";
 
-type Host = MemberWith<"health" | "quotas" | "requests" | "space" | "state">;
+type Host = MemberWith<"health" | "quotas" | "requests" | "state">;
 
 /**
  * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
@@ -32,12 +31,6 @@ type Host = MemberWith<"health" | "quotas" | "requests" | "space" | "state">;
  */
 const firstPartKeys = 10;
 const partKeysMax = 500;
-/**
- * A stream fails if its client has read nothing for `stalledReaderMs` and the stream's revision has been compacted.
- * Otherwise a stalled client could keep compaction from freeing space. The check runs every `stalledLookMs`.
- */
-const stalledReaderMs = 10_000;
-const stalledLookMs = 1_000;
 /** How many streams may be open at a time. Each holds up to 16 MiB of parts while its client is slow. */
 const openStreamsMax = Math.max(8, Math.floor(unreadRangeBytesMax / (16 * 1024 ** 2)));
 
@@ -46,11 +39,11 @@ type Stream = ServerStream<typeof RangeRequestSchema, typeof RangeStreamResponse
 export class RangeStreams {
   readonly #member: Host;
   readonly #requestBytesMax: number;
-  /** Without fair scheduling, lets only one stream read keys in each turn of the event loop. */
-  readonly #parts = new Gate(1);
+  readonly #pace: ReadPace;
   readonly #open: FairGate;
 
-  constructor(member: Host, requestBytesMax: number) {
+  constructor(member: Host, pace: ReadPace, requestBytesMax: number) {
+    this.#pace = pace;
     this.#member = member;
     this.#open = member.scheduler.gate(openStreamsMax, waitingRangesMax);
     this.#requestBytesMax = requestBytesMax;
@@ -72,20 +65,13 @@ export class RangeStreams {
     call.refuseBesideUnread?.(0);
     const sliced = this.#member.state.keys.rangeSliced(request);
     try {
-      const at = request.revision > 0n ? Number(request.revision) : sliced.revision;
-      await this.#send(request, sliced, at, stream, call);
+      await this.#send(request, sliced, stream, call);
     } finally {
       sliced.close();
     }
   }
 
-  async #send(
-    request: RangeRequest,
-    sliced: SlicedRange,
-    at: Revision,
-    stream: Stream,
-    call: Call,
-  ): Promise<void> {
+  async #send(request: RangeRequest, sliced: SlicedRange, stream: Stream, call: Call): Promise<void> {
     const header = this.#member.headers.field(sliced.revision);
     const partBytes = this.#requestBytesMax;
     let keysMax = firstPartKeys;
@@ -94,7 +80,7 @@ export class RangeStreams {
       const { encoded, done, more, count } = await this.#read(sliced, keysMax, 2 * partBytes, call);
       checkStillReadable(this.#member, call, request);
       if (encoded.length > 0) {
-        if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, at);
+        if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, sliced);
         held = encoded;
         if (call.trace !== undefined) call.trace.streamedBytes += held.length;
         if (held.length < partBytes / 2) keysMax = Math.min(keysMax * 2, partKeysMax);
@@ -110,41 +96,17 @@ export class RangeStreams {
 
   /** Reads the next keys when it is this stream's turn. */
   #read(sliced: SlicedRange, keysMax: number, bytesMax: number, call: Call) {
-    const { scheduler } = this.#member;
-    const read = () => {
-      if (call.canceled) throw refuse("canceled");
-      if (this.#member.stopping) throw refuse("stopped");
-      const beganAtMs = this.#member.monotonicMs();
+    return this.#pace.step(call, () => {
       const { records, ...slice } = sliced.nextLazily(keysMax, bytesMax);
-      const encoded = encodeRecords(rangeRecordTag, records);
-      const tookMs = this.#member.monotonicMs() - beganAtMs;
-      call.trace?.worked(beganAtMs, tookMs, records.length);
-      scheduler.didSlice(tookMs, encoded.length);
-      return { ...slice, encoded };
-    };
-    if (scheduler.isEnabled) return scheduler.read(call, read, "list");
-    return this.#parts.pass(async () => {
-      const slice = read();
-      if (!slice.done) await this.#member.yield();
-      return slice;
+      return { ...slice, keys: records.length, encoded: encodeRecords(rangeRecordTag, records) };
     });
   }
 
-  /**
-   * Waits until the client can receive more. Throws if revision `at` has been compacted, and either its space is needed
-   * or the client has stalled for `stalledReaderMs`. Also throws after that time if other streams wait to be opened.
-   */
-  async #drained(stream: Stream, at: Revision): Promise<void> {
-    const drained = stream.drained().then(() => true);
-    const { state, space } = this.#member;
-    for (let waitedMs = 0; ; waitedMs += stalledLookMs) {
-      if (state.compactedRevision > at && (space.held.isUrgent || !space.hasSpareBytes()))
-        throw refuse("compacted");
-      if (await Promise.race([drained, this.#member.pause(stalledLookMs).then(() => false)])) return;
-      if (waitedMs < stalledReaderMs) continue;
-      if (state.compactedRevision > at) throw refuse("compacted");
+  /** Waits until the client can receive more. A stalled client loses its slot if other streams wait for one. */
+  #drained(stream: Stream, { at }: SlicedRange): Promise<void> {
+    return this.#pace.waitForClient(stream.drained(), at, () => {
       if (this.#open.waiting > 0) throw refuse("overloaded");
-    }
+    });
   }
 }
 

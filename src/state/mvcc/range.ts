@@ -7,6 +7,7 @@ import {
   RangeRequest_SortOrder as Order,
   RangeRequest_SortTarget as Target,
 } from "../../proto/gen/etcd/rpc_pb";
+import { varintSize } from "../../proto/wire";
 import type { KeyEntry } from "./key-entry";
 import { type KeyRange, keyRange } from "./key-range";
 import { type LazyRecord, unpack } from "./packed-record";
@@ -35,6 +36,15 @@ interface RangeSlice<Record = Uint8Array> {
   readonly more: boolean;
 }
 
+/** What the key index knows about a response before any record is read. */
+export interface RangeSize {
+  /** The size of all records as protobuf fields, each with a tag of one byte and its length. */
+  readonly bytes: number;
+  readonly longestRecordBytes: number;
+  readonly count: number;
+  readonly more: boolean;
+}
+
 /**
  * Reads a range in slices, all at one pinned revision. Some slices only count or sort, and return no records. Call
  * `close` when the read is done, the deadline has passed, or the client has left. Until then, compaction cannot
@@ -43,6 +53,12 @@ interface RangeSlice<Record = Uint8Array> {
 export interface SlicedRange {
   /** The store's revision when the read began. It goes into the response header. */
   readonly revision: Revision;
+  /** The revision at which the range is read. */
+  readonly at: Revision;
+  /** Whether {@link measure} may be called. That requires whole records in key order, without filters. */
+  readonly isMeasurable: boolean;
+  /** Visits about `keysMax` keys of the index. Call it until it returns the size, and before reading any slice. */
+  measure(keysMax: number): RangeSize | undefined;
   /** Bytes of the values that a sort by value keeps in memory until the read is done. */
   readonly sortedBytes: number;
   /** Works through about `keysMax` keys or `bytesMax` bytes of records, whichever comes first. */
@@ -143,13 +159,14 @@ export class RangeRun implements SlicedRange {
   #unread: readonly number[] = [];
   /** True if the range is read by `all()`, not in slices. Such a range is small, so its records are cached. */
   #atOnce = false;
+  /** The records that {@link measure} has found so far. */
+  #measured: { records: number; bytes: number; longestRecordBytes: number } | undefined;
   sortedBytes = 0;
 
   constructor(
     readonly store: MvccStore,
     request: RangeRequest,
     readonly revision: Revision,
-    /** The revision at which the range is read. */
     readonly at: Revision,
     readonly onClose: () => void = () => {},
   ) {
@@ -171,6 +188,37 @@ export class RangeRun implements SlicedRange {
     this.onClose();
   }
 
+  get isMeasurable(): boolean {
+    const { ordered, countOnly, keysOnly } = this.#plan;
+    return ordered && !countOnly && !keysOnly;
+  }
+
+  measure(keysMax: number): RangeSize | undefined {
+    const found = (this.#measured ??= { records: 0, bytes: 0, longestRecordBytes: 0 });
+    let visited = 0;
+    let isDone = true;
+    if (found.records === this.#left) isDone = this.#countRest(keysMax);
+    else {
+      this.#walk((key, entry) => {
+        if (entry.sequenceAt(this.at) > 0) {
+          const bytes = entry.bytesAt(this.at);
+          found.records++;
+          found.bytes += 1 + varintSize(bytes) + bytes;
+          found.longestRecordBytes = Math.max(found.longestRecordBytes, bytes);
+          if (!this.#countKnown) this.#count++;
+        }
+        if (found.records < this.#left && ++visited < keysMax) return true;
+        this.#from = `${key}\0`;
+        isDone = false;
+        return false;
+      });
+    }
+    if (!isDone) return undefined;
+    this.#from = this.#plan.range.low;
+    this.#countKnown = true;
+    return { ...found, count: this.#count, more: this.#count > found.records };
+  }
+
   next(keysMax: number, bytesMax: number): RangeSlice {
     const { done, records, count, more } = this.nextLazily(keysMax, bytesMax);
     return { done, records: records.map(unpack), count, more };
@@ -182,7 +230,7 @@ export class RangeRun implements SlicedRange {
     else if (this.#phase === "emit") {
       if (this.#plan.ordered) this.#emitOrdered(records, keysMax, bytesMax);
       else this.#emitSorted(records, keysMax, bytesMax);
-    } else if (this.#phase === "count") this.#countOn(keysMax);
+    } else if (this.#phase === "count" && this.#countRest(keysMax)) this.#finish();
     const done = this.#phase === "done";
     return { done, records, count: this.#count, more: done && this.#more };
   }
@@ -308,17 +356,14 @@ export class RangeRun implements SlicedRange {
     this.onClose();
   }
 
-  #countOn(keysMax: number): void {
-    if (!this.#countKnown) {
-      const { count, next } = this.store.index.countAt(this.#from, this.#plan.range.high, this.at, keysMax);
-      this.#count += count;
-      if (next !== undefined) {
-        this.#from = next;
-        return;
-      }
-      this.#countKnown = true;
-    }
-    this.#finish();
+  /** Counts some of the keys from `#from` on. Returns true when `#count` is final. */
+  #countRest(keysMax: number): boolean {
+    if (this.#countKnown) return true;
+    const { count, next } = this.store.index.countAt(this.#from, this.#plan.range.high, this.at, keysMax);
+    this.#count += count;
+    if (next === undefined) this.#countKnown = true;
+    else this.#from = next;
+    return this.#countKnown;
   }
 
   /**

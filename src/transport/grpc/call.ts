@@ -70,7 +70,7 @@ export interface CallConnection {
 
 export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamReceiver {
   protected reader: FrameReader | undefined;
-  /** `queuedBytes` of the stream when `giveUpUnread` last ran. */
+  /** The unsent bytes of the response when `giveUpUnread` last ran. */
   #unreadBefore = 0;
 
   constructor(
@@ -111,9 +111,10 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
    * Streaming calls that are still running are exempt.
    */
   giveUpUnread(): void {
-    const { queuedBytes } = this.stream;
-    const isStuck = queuedBytes > 0 && queuedBytes === this.#unreadBefore;
-    this.#unreadBefore = queuedBytes;
+    const { queuedBytes, missingBytes } = this.stream;
+    const unreadBytes = queuedBytes + missingBytes;
+    const isStuck = queuedBytes > 0 && unreadBytes === this.#unreadBefore;
+    this.#unreadBefore = unreadBytes;
     if (!isStuck || (!this.over && this.row.kind !== "unary")) return;
     this.fail(
       new StoreError(GrpcCode.unavailable, "keelson: the client did not read the response in time", false),

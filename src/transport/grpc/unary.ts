@@ -3,20 +3,24 @@
  * the handler is synchronous.
  */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
+import { assert } from "../../base/assert";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { EncodedMessage } from "../../proto/encoded-message";
-import type { Answer, UnaryHandler } from "../../api/call";
+import { KV } from "../../proto/gen/etcd/rpc_pb";
+import type { Answer, PartSender, UnaryHandler } from "../../api/call";
 import { deadlineExceeded } from "../../api/rpc-call";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
 
-export class UnaryCall extends GrpcCall implements HandledCall {
+export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
   request: Message | undefined;
   requestBytes = 0;
   answer: Answer<DescMessage> | undefined;
   answerBytes = 0;
   #taken = false;
+  /** Set if the response is sent in parts. `waitedMs` is how long they have waited for the client. */
+  #parts: { readonly releaseMemory: () => void; waitedMs: number } | undefined;
 
   protected override get handled(): HandledCall {
     return this;
@@ -69,6 +73,55 @@ export class UnaryCall extends GrpcCall implements HandledCall {
     if (this.answer instanceof EncodedMessage && !this.head.compressesAnswers) this.answer.release?.();
   }
 
+  /** The size of a compressed response is not known in advance. */
+  get partSender(): PartSender | undefined {
+    return this.method === KV.method.range && !this.head.compressesAnswers ? this : undefined;
+  }
+
+  beginParts(totalBytes: number, memoryBytes: number): void {
+    if (this.over) return;
+    this.checkResponse(memoryBytes);
+    this.#parts = { releaseMemory: this.holdResponse(memoryBytes), waitedMs: 0 };
+    this.answerBytes = totalBytes;
+    this.respond();
+    this.stream.beginMessage(totalBytes);
+  }
+
+  async sendPart(part: Uint8Array): Promise<void> {
+    if (this.over) return;
+    assert(part.length < this.stream.missingBytes, "a response is longer than announced");
+    const queuedAtMs = performance.now();
+    this.answeredAtMs = queuedAtMs - this.#parts!.waitedMs;
+    this.stream.sendPart(part);
+    await new Promise<void>((resolve) => this.stream.whenQueueIsFreed(resolve));
+    this.#parts!.waitedMs += performance.now() - queuedAtMs;
+  }
+
+  #sendLastPart({ chunks, bytes }: Encoded): void {
+    assert(bytes === this.stream.missingBytes, "a response does not have the announced size");
+    this.core.observer.sent?.(this.row, this.answerBytes);
+    for (const chunk of chunks) this.stream.sendPart(chunk);
+    this.stream.finishOk();
+  }
+
+  protected override fail(status: StoreError): void {
+    if (this.over || this.stream.missingBytes === 0) return super.fail(status);
+    // A stopping server is about to close the connection. Clients retry after that, but not after a truncated message.
+    if (this.core.stopping) return void this.close(status.code, status);
+    // grpc-go reports a truncated message as "unexpected EOF", so only this line shows the cause.
+    if (status.code !== GrpcCode.deadlineExceeded)
+      this.core.settings.log("warn", "aborted a partly sent range response", {
+        remote: this.remote,
+        error: status.message,
+      });
+    super.fail(status);
+  }
+
+  protected override release(endedAtMs: number): void {
+    super.release(endedAtMs);
+    this.#parts?.releaseMemory();
+  }
+
   #take(message: Uint8Array, compressed: boolean): void {
     this.#taken = true;
     if (!compressed) {
@@ -117,6 +170,10 @@ export class UnaryCall extends GrpcCall implements HandledCall {
     if (this.over) return;
     try {
       const encoded = encodeAnswer(this.method.output, answer);
+      if (this.#parts !== undefined) {
+        this.answer = answer;
+        return this.#sendLastPart(encoded);
+      }
       const { bytes } = encoded;
       if (!this.core.responses.fits(bytes) && this.wouldQueue(bytes)) this.checkResponse(bytes);
       this.core.observer.sent?.(this.row, bytes);

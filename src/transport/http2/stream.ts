@@ -77,6 +77,8 @@ export class Http2Stream {
   #queueListeners: (() => void)[] | undefined;
   /** The remaining bytes of a partly sent message. */
   #begunBytes = 0;
+  /** The bytes that {@link beginMessage} has announced, and that {@link sendPart} has not supplied yet. */
+  missingBytes = 0;
   /** How the response ends once the queue is empty: with OK trailers, the last DATA frame, or the given trailers. */
   #ending: "ok" | "data" | HeaderList | undefined;
 
@@ -113,16 +115,28 @@ export class Http2Stream {
       this.#sendDirectly(chunks, totalBytes, messageFlag);
       return true;
     }
+    this.beginMessage(totalBytes, messageFlag);
+    for (const chunk of chunks) this.sendPart(chunk);
+    return false;
+  }
+
+  /** Starts a gRPC message. The caller must pass exactly `totalBytes` to {@link sendPart}, or call {@link finish}. */
+  beginMessage(totalBytes: number, messageFlag = 0): void {
     const prefix = new Uint8Array(messagePrefixBytes);
     prefix[0] = messageFlag;
     writeUint32(prefix, 1, totalBytes);
-    this.#queue ??= [];
-    this.#queue.push(prefix);
-    for (const chunk of chunks) if (chunk.length > 0) this.#queue.push(chunk);
-    this.#queuedBytes += bytes;
-    this.session.queuedBytes += bytes;
+    this.missingBytes = messagePrefixBytes + totalBytes;
+    this.sendPart(prefix);
+  }
+
+  /** Queues the next bytes of a message. They must not change until the queue is freed. */
+  sendPart(part: Uint8Array): void {
+    if (this.closed || this.localClosed || part.length === 0) return;
+    (this.#queue ??= []).push(part);
+    this.missingBytes -= part.length;
+    this.#queuedBytes += part.length;
+    this.session.queuedBytes += part.length;
     this.session.listStream(this);
-    return false;
   }
 
   /** Sends a complete plain HTTP (non-gRPC) response. `body` must not change until it is sent. */
@@ -166,11 +180,12 @@ export class Http2Stream {
 
   /**
    * Ends the response with these trailers instead of status OK. Queued messages are dropped, but a partly sent message
-   * is completed first. Otherwise the client would report a truncated message instead of the status.
+   * is completed first if all its bytes are queued, because some clients report a truncated message instead of the status.
    */
   finish(trailers: HeaderList): void {
     if (this.closed || this.localClosed) return;
-    this.#dropUnbegun();
+    if (this.missingBytes > 0) this.#dropQueue();
+    else this.#dropUnbegun();
     this.#ending = trailers;
     if (this.#queuedBytes === 0) this.#sendTrailers(trailers);
   }

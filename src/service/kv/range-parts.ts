@@ -1,0 +1,98 @@
+/** Sends one large RangeResponse in parts. The rows of each part are read when the connection has taken the previous one. */
+import type { Call, PartSender } from "../../api/call";
+import { refuse } from "../../base/errors";
+import type { MemberWith } from "../../member/member";
+import { EncodedMessage } from "../../proto/encoded-message";
+import type { RangeRequest } from "../../proto/gen/etcd/rpc_pb";
+import { DamagedStateError } from "../../state/database/damage";
+import type { LazyRecord } from "../../state/mvcc/packed-record";
+import type { RangeSize, SlicedRange } from "../../state/mvcc/range";
+import { checkStillReadable } from "../auth/permissions";
+import { encodeRangeEnd, rangeRecordTag, recordFieldBytes, writeRecordField } from "./encode";
+import type { Found } from "./range-meter";
+import type { ReadPace } from "./read-pace";
+
+/** A part ends with the record that reaches either limit. A connection sends up to 256 KiB in one turn. */
+const partKeysMax = 512;
+const partBytes = 224 * 1024;
+/** The memory of a call besides its longest record: one part, and its copies in the connection and the socket. */
+const callBytes = 1024 ** 2;
+/** gRPC has 32 bits for the length of a message. */
+const messageBytesMax = 2 ** 32 - 1;
+/** How long a client that keeps reading may delay a compaction. */
+const compactionDelayMsMax = 60_000;
+
+export interface RangeOutcome {
+  /** The whole response, or its last part. */
+  readonly message: EncodedMessage;
+  readonly found: Found;
+}
+
+interface MeasuredRange {
+  readonly member: MemberWith<"requests" | "state">;
+  readonly pace: ReadPace;
+  readonly sender: PartSender;
+  readonly call: Call;
+  readonly request: RangeRequest;
+  readonly sliced: SlicedRange;
+  readonly size: RangeSize;
+  /** Reports each wait for the client. */
+  readonly waited: (durationMs: number) => void;
+}
+
+/** Sends all parts except the last, which has `more` and `count`. */
+export async function sendInParts(range: MeasuredRange): Promise<RangeOutcome> {
+  const { member, pace, sender, call, request, sliced, size, waited } = range;
+  const header = member.headers.field(sliced.revision);
+  const end = encodeRangeEnd(size.more, size.count);
+  const totalBytes = header.length + size.bytes + end.length;
+  if (totalBytes > messageBytesMax) throw refuse("rangeExceedsMessage");
+  sender.beginParts(totalBytes, callBytes + size.longestRecordBytes);
+
+  const buffer = new PartBuffer();
+  const found = { keys: 0, bytes: 0 };
+  let deadlineMs: number | undefined;
+  for (let part = header, isRead = false; ;) {
+    const sentAtMs = member.monotonicMs();
+    const received = sender.sendPart(part);
+    try {
+      // After the last row, the read no longer delays compaction.
+      await (isRead ? received : pace.waitForClient(received, sliced.at));
+    } finally {
+      waited(member.monotonicMs() - sentAtMs);
+    }
+    if (isRead) return { message: new EncodedMessage([end]), found };
+    const nowMs = member.monotonicMs();
+    if (member.state.compactedRevision > sliced.at) deadlineMs ??= nowMs + compactionDelayMsMax;
+    if (nowMs > (deadlineMs ?? Infinity)) throw refuse("compacted");
+
+    const { encoded, keys, done } = await pace.step(call, () => {
+      const slice = sliced.nextLazily(partKeysMax, partBytes);
+      return { encoded: buffer.encode(slice.records), keys: slice.records.length, done: slice.done };
+    });
+    checkStillReadable(member, call, request);
+    found.keys += keys;
+    found.bytes += encoded.length;
+    if (found.bytes > size.bytes || (done && found.bytes < size.bytes))
+      throw new DamagedStateError(
+        "the rows of a range do not have the sizes that the key index has recorded",
+      );
+    part = encoded;
+    isRead = done;
+  }
+}
+
+/** All parts of a response use the same memory. New buffers would cause frequent full garbage collections. */
+class PartBuffer {
+  #bytes = Buffer.alloc(0);
+
+  /** The result is valid until the next call. */
+  encode(records: readonly LazyRecord[]): Uint8Array {
+    let length = 0;
+    for (const record of records) length += recordFieldBytes(record);
+    if (length > this.#bytes.length) this.#bytes = Buffer.allocUnsafeSlow(length + partBytes / 8);
+    let at = 0;
+    for (const record of records) at = writeRecordField(this.#bytes, at, rangeRecordTag, record);
+    return this.#bytes.subarray(0, at);
+  }
+}

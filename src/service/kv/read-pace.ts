@@ -1,0 +1,68 @@
+/** Paces reads that advance only as fast as their clients receive. `member/waiting.md` lists what they may hold. */
+import type { Call } from "../../api/call";
+import { Gate } from "../../api/gate";
+import { refuse } from "../../base/errors";
+import type { Revision } from "../../base/ids";
+import type { MemberWith } from "../../member/member";
+
+/** A client that has not taken its next part for this long is stalled. */
+const stalledMs = 10_000;
+const checkIntervalMs = 1_000;
+
+/** The records that one step has read. */
+interface Slice {
+  readonly encoded: Uint8Array;
+  readonly keys: number;
+  readonly done: boolean;
+}
+
+export class ReadPace {
+  /** Without fair scheduling, lets only one read take a step in each turn of the event loop. */
+  readonly #steps = new Gate(1);
+
+  constructor(private readonly member: MemberWith<"quotas" | "space" | "state">) {}
+
+  /** Runs `read` when it is the call's turn, and charges the call for it. */
+  step<Result extends Slice>(call: Call, read: () => Result): Promise<Result> {
+    const { member } = this;
+    const run = (): Result => {
+      checkWanted(member, call);
+      const beganAtMs = member.monotonicMs();
+      const slice = read();
+      const tookMs = member.monotonicMs() - beganAtMs;
+      call.trace?.worked(beganAtMs, tookMs, slice.keys);
+      member.scheduler.didSlice(tookMs, slice.encoded.length);
+      return slice;
+    };
+    if (member.scheduler.isEnabled) return member.scheduler.read(call, run, "list");
+    return this.#steps.pass(async () => {
+      const slice = run();
+      if (!slice.done) await member.yield();
+      return slice;
+    });
+  }
+
+  /**
+   * Waits until the client has `received` a part of a read at revision `at`. Throws if that revision has been compacted,
+   * and either its space is needed or the client is stalled. `whileStalled` may throw for other reasons.
+   */
+  async waitForClient(received: Promise<void>, at: Revision, whileStalled?: () => void): Promise<void> {
+    const { member } = this;
+    const { state, space } = member;
+    const isReceived = received.then(() => true);
+    for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {
+      if (state.compactedRevision > at && (space.held.isUrgent || !space.hasSpareBytes()))
+        throw refuse("compacted");
+      if (await Promise.race([isReceived, member.pause(checkIntervalMs).then(() => false)])) return;
+      if (waitedMs < stalledMs) continue;
+      if (state.compactedRevision > at) throw refuse("compacted");
+      whileStalled?.();
+    }
+  }
+}
+
+/** Call this after a wait. Throws if the member is stopping or the call was canceled. */
+export function checkWanted(member: MemberWith, call: Call): void {
+  if (member.stopping) throw refuse("stopped");
+  if (call.canceled) throw refuse("canceled");
+}
