@@ -39,7 +39,7 @@ function sections(): Record<string, readonly Row[]> {
       ["Members in managed mode", limit("member/managed/protocol.ts", "clusterSizeMax")],
       ["Lease TTL", shared("leaseTtlSecondsMax")],
       ["Watchers per stream", limit("watch/bounds.ts", "streamWatchersMax")],
-      ["Concurrent large range requests", limit("service/kv/kv.ts", "largeRangesMax")],
+      ["Large range responses being prepared", limit("service/kv/large-ranges.ts", "largeRangesMax")],
       ["Queued large range requests", shared("waitingRangesMax")],
       ["File descriptors that clients cannot use", limit("transport/connection-limit.ts", "reservedMax")],
       ["Peer connections", limit("transport/peer/limits.ts", "connectionsMax")],

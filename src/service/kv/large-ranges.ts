@@ -17,7 +17,7 @@ import { type RangeOutcome, sendInParts } from "./range-parts";
 import { checkWanted, type ReadPace } from "./read-pace";
 import { RecordChunks } from "./record-chunks";
 
-type Host = MemberWith<"health" | "quotas" | "requests" | "state">;
+type Host = MemberWith<"health" | "quotas" | "requests" | "space" | "state">;
 
 /**
  * Limits for one slice of a large range. They keep a slice under a millisecond, and the garbage collector can run

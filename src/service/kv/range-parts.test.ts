@@ -45,10 +45,10 @@ class Reader extends FakeCall implements PartSender {
 }
 
 /** A member with 5 MB in 100 keys. */
-function filled() {
+function filled(options = { compression: true, quotaBytes: 1e9 }) {
   const world = new World();
   const { clock } = world;
-  const member = world.start({ compression: true });
+  const member = world.start(options);
   const slowReads: unknown[] = [];
   const kv = new KvService(member, {
     txnOpsMax: 128,
@@ -166,6 +166,14 @@ test("stalled readers block no other list, and slow ones delay a compaction by a
     false,
     [],
   ]);
+});
+
+test("if the database is almost full, a reader still has ten seconds after a compaction", () => {
+  const { clock, member, list, changeAndCompact } = filled({ compression: false, quotaBytes: 6.8e6 });
+  const readers = [200, 1_000].map((pauseMs) => list(() => member.pause(pauseMs)));
+  changeAndCompact();
+  clock.run(13_000);
+  expect(readers.map(({ outcome }) => outcome)).toEqual(["complete", refuse("compacted").message]);
 });
 
 test("a canceled reader releases its revision", () => {

@@ -19,8 +19,9 @@ const partBytes = 224 * 1024;
 const callBytes = 1024 ** 2;
 /** gRPC has 32 bits for the length of a message. */
 const messageBytesMax = 2 ** 32 - 1;
-/** How long a client that keeps reading may delay a compaction. */
+/** How long a client that keeps reading may delay a compaction: usually, and if the space is needed. */
 const compactionDelayMsMax = 60_000;
+const urgentDelayMsMax = 10_000;
 
 export interface RangeOutcome {
   /** The whole response, or its last part. */
@@ -29,7 +30,7 @@ export interface RangeOutcome {
 }
 
 interface MeasuredRange {
-  readonly member: MemberWith<"requests" | "state">;
+  readonly member: MemberWith<"requests" | "space" | "state">;
   readonly pace: ReadPace;
   readonly sender: PartSender;
   readonly call: Call;
@@ -51,20 +52,17 @@ export async function sendInParts(range: MeasuredRange): Promise<RangeOutcome> {
 
   const buffer = new PartBuffer();
   const found = { keys: 0, bytes: 0 };
-  let deadlineMs: number | undefined;
+  const checkDelay = compactionDelayCheck(range);
   for (let part = header, isRead = false; ;) {
     const sentAtMs = member.monotonicMs();
     const received = sender.sendPart(part);
     try {
       // After the last row, the read no longer delays compaction.
-      await (isRead ? received : pace.waitForClient(received, sliced.at));
+      await (isRead ? received : pace.waitForClient(received, checkDelay));
     } finally {
       waited(member.monotonicMs() - sentAtMs);
     }
     if (isRead) return { message: new EncodedMessage([end]), found };
-    const nowMs = member.monotonicMs();
-    if (member.state.compactedRevision > sliced.at) deadlineMs ??= nowMs + compactionDelayMsMax;
-    if (nowMs > (deadlineMs ?? Infinity)) throw refuse("compacted");
 
     const { encoded, keys, done } = await pace.step(call, () => {
       const slice = sliced.nextLazily(partKeysMax, partBytes);
@@ -80,6 +78,19 @@ export async function sendInParts(range: MeasuredRange): Promise<RangeOutcome> {
     part = encoded;
     isRead = done;
   }
+}
+
+/** Returns a function that throws once the read has delayed a compaction for too long. */
+function compactionDelayCheck({ member, sliced }: MeasuredRange): (isStalled: boolean) => void {
+  const { state, space } = member;
+  let sinceMs: number | undefined;
+  return (isStalled) => {
+    if (state.compactedRevision <= sliced.at) return;
+    sinceMs ??= member.monotonicMs();
+    const delayMsMax = space.held.isUrgent ? urgentDelayMsMax : compactionDelayMsMax;
+    const isOverdue = member.monotonicMs() - sinceMs > delayMsMax;
+    if (isStalled || isOverdue || !space.hasSpareBytes()) throw refuse("compacted");
+  };
 }
 
 /** All parts of a response use the same memory. New buffers would cause frequent full garbage collections. */

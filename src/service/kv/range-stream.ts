@@ -23,7 +23,7 @@ import { encodeRangeEnd, encodeRecords, rangeRecordTag } from "./encode";
 import type { ReadPace } from "./read-pace";
 import type { FairGate } from "../../member/scheduling/fair-gate";
 
-type Host = MemberWith<"health" | "quotas" | "requests" | "state">;
+type Host = MemberWith<"health" | "quotas" | "requests" | "space" | "state">;
 
 /**
  * The maximum number of keys in a stream's first message. For later messages, the limit is doubled or halved to bring
@@ -102,10 +102,16 @@ export class RangeStreams {
     });
   }
 
-  /** Waits until the client can receive more. A stalled client loses its slot if other streams wait for one. */
+  /**
+   * Waits until the client can receive more. Throws if revision `at` has been compacted, and either its space is needed
+   * or the client is stalled. A stalled client also loses its slot if other streams wait for one.
+   */
   #drained(stream: Stream, { at }: SlicedRange): Promise<void> {
-    return this.#pace.waitForClient(stream.drained(), at, () => {
-      if (this.#open.waiting > 0) throw refuse("overloaded");
+    const { state, space } = this.#member;
+    return this.#pace.waitForClient(stream.drained(), (isStalled) => {
+      if (state.compactedRevision > at && (isStalled || space.held.isUrgent || !space.hasSpareBytes()))
+        throw refuse("compacted");
+      if (isStalled && this.#open.waiting > 0) throw refuse("overloaded");
     });
   }
 }

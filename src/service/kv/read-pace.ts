@@ -2,7 +2,6 @@
 import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
-import type { Revision } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 
 /** A client that has not taken its next part for this long is stalled. */
@@ -20,7 +19,7 @@ export class ReadPace {
   /** Without fair scheduling, lets only one read take a step in each turn of the event loop. */
   readonly #steps = new Gate(1);
 
-  constructor(private readonly member: MemberWith<"quotas" | "space" | "state">) {}
+  constructor(private readonly member: MemberWith<"quotas">) {}
 
   /** Runs `read` when it is the call's turn, and charges the call for it. */
   step<Result extends Slice>(call: Call, read: () => Result): Promise<Result> {
@@ -42,21 +41,12 @@ export class ReadPace {
     });
   }
 
-  /**
-   * Waits until the client has `received` a part of a read at revision `at`. Throws if that revision has been compacted,
-   * and either its space is needed or the client is stalled. `whileStalled` may throw for other reasons.
-   */
-  async waitForClient(received: Promise<void>, at: Revision, whileStalled?: () => void): Promise<void> {
-    const { member } = this;
-    const { state, space } = member;
+  /** Waits until the client has `received` a part. Calls `check` first and then every second. It may throw. */
+  async waitForClient(received: Promise<void>, check: (isStalled: boolean) => void): Promise<void> {
     const isReceived = received.then(() => true);
     for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {
-      if (state.compactedRevision > at && (space.held.isUrgent || !space.hasSpareBytes()))
-        throw refuse("compacted");
-      if (await Promise.race([isReceived, member.pause(checkIntervalMs).then(() => false)])) return;
-      if (waitedMs < stalledMs) continue;
-      if (state.compactedRevision > at) throw refuse("compacted");
-      whileStalled?.();
+      check(waitedMs > stalledMs);
+      if (await Promise.race([isReceived, this.member.pause(checkIntervalMs).then(() => false)])) return;
     }
   }
 }
