@@ -20,6 +20,8 @@ export interface Clock {
   defer(callback: () => void): void;
   /** How long the event loop has been runnable without getting a processor, in total. Undefined if unknown. */
   processorWaitMs?(): number | undefined;
+  /** The same, plus the time for which it has run. */
+  processorBusyMs?(): number | undefined;
 }
 
 /** An open file. Offsets and lengths are bytes. */

@@ -27,11 +27,20 @@ export const systemClock: Clock = {
     return () => clearTimeout(timer);
   },
   defer: (callback) => void setImmediate(callback),
-  processorWaitMs() {
-    // Only Linux reports how long a thread has waited for a CPU.
-    return attempt(() => Number(readFileSync("/proc/thread-self/schedstat", "latin1").split(" ")[1]) / 1e6);
+  processorWaitMs: () => schedulerTimes()?.waitMs,
+  processorBusyMs() {
+    const times = schedulerTimes();
+    return times && times.runMs + times.waitMs;
   },
 };
+
+/** How long this thread has run, and how long it has waited for a CPU. Only Linux reports that. */
+function schedulerTimes(): { readonly runMs: number; readonly waitMs: number } | undefined {
+  return attempt(() => {
+    const [runNs, waitNs] = readFileSync("/proc/thread-self/schedstat", "latin1").split(" ");
+    return { runMs: Number(runNs) / 1e6, waitMs: Number(waitNs) / 1e6 };
+  });
+}
 
 /** Random numbers that cannot be predicted. */
 export const systemRng: Rng = {

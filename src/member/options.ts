@@ -136,6 +136,8 @@ export interface MemberBounds {
   readonly conversionRows: number;
   /** Shorter runs of log entries are not compressed. */
   readonly compressedRunBytesMin: number;
+  /** Entries above this mean size count as a bulk load, which can suspend the log's compression. */
+  readonly bulkEntryBytes: number;
   /** The smallest piece in which a snapshot is downloaded. */
   readonly snapshotPieceBytes: number;
 }

@@ -15,7 +15,7 @@ import { KvService } from "../../src/service/kv/kv";
 import { LeaseService } from "../../src/service/rpc/lease";
 import { MaintenanceService } from "../../src/service/rpc/maintenance";
 import { WatchService } from "../../src/service/watch/watch";
-import { compressOn } from "./compression";
+import { busyTimeOf, compressOn } from "./compression";
 import type { VirtualClock } from "./clock";
 import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
@@ -65,6 +65,8 @@ interface HostOptions {
   readonly member: MemberOptions;
   /** Overrides `member.compression` for each life of the process. */
   readonly compressionAt?: (life: number) => boolean;
+  /** The share of the time in which the event loop counts as busy. */
+  readonly busyShareAt?: (atMs: number) => number;
   readonly joining?: JoinPlan;
   /** Runs the process, instead of starting one member. */
   readonly run?: (process: HostProcess) => Promise<void>;
@@ -234,6 +236,7 @@ export class SimulatedHost {
     });
     const memberClock: Clock = {
       monotonicMs: () => this.monotonicMs(),
+      processorBusyMs: busyTimeOf(this, this.options.busyShareAt ?? (() => 0)),
       wallMs: () => clock.wallMs() + this.wallSkewMs,
       after: (delayMs, callback) => {
         let cancelled = false;

@@ -229,6 +229,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       appendBytes: pick([600, 5_000, 1_000_000]),
       inflightMessages: pick([2, 8, 256]),
       conversionRows: [3, 20, 256][new SeededRng(seed).fork(26_101).below(3)]!,
+      bulkEntryBytes: 0,
       compressedRunBytesMin: [150, 32_768][new SeededRng(seed).fork(26_001).below(2)]!,
       snapshotPieceBytes: seed > 200 && seed % 8 === 7 ? 512 : 131_072,
     },

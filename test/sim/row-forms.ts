@@ -1,5 +1,5 @@
 /**
- * Runs whose values compress, and whose members change --compression at each start. So
+ * Runs whose values compress, and whose members change --compression at each start and are busy from time to time. So
  * members differ in how they store rows, send each other both forms, and crash during conversions.
  */
 import { compressedDataLevel } from "../../src/base/feature-level";
@@ -19,6 +19,15 @@ export function compressionAt(seed: number, host: number, life: number): boolean
       .fork(life)
       .below(3) > 0
   );
+}
+
+/** Each member is busy in half of all periods of 700 ms, and then skips the log's compression. */
+export function busyShareAt(seed: number, host: number, atMs: number): number {
+  if (!mixesRowForms(seed)) return 0;
+  return new SeededRng(seed)
+    .fork(26_300 + host)
+    .fork(Math.floor(atMs / 700))
+    .below(2);
 }
 
 const shared = Array.from({ length: 14 }, (_, at) => Bun.SHA256.hash(String(at), "base64")).join();

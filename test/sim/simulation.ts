@@ -20,7 +20,7 @@ import { SimulatedEncryption } from "./encryption";
 import { Faults } from "./faults";
 import { frequentHashChecks, HashChecks } from "./hash-checks";
 import { frequentSaves, SavedIndexes } from "./saved-indexes";
-import { compressionAt, mixesRowForms, RowForms } from "./row-forms";
+import { busyShareAt, compressionAt, mixesRowForms, RowForms } from "./row-forms";
 import { SimulatedHost } from "./host";
 import { LeaseJudge } from "./lease-judge";
 import { Links } from "./links";
@@ -281,6 +281,7 @@ export class Simulation {
           run.syncMeanMs * (0.2 + (1.6 * diskRng.below(1_000)) / 1_000) + this.faults.syncPenaltyMs(host),
         ...(joining === undefined ? {} : { joining }),
         compressionAt: (life) => compressionAt(run.seed, host.number, life),
+        busyShareAt: (atMs) => busyShareAt(run.seed, host.number, atMs),
         member: {
           ...memberDefaults,
           ...(this.#hashChecks === undefined ? {} : frequentHashChecks),

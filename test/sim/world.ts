@@ -4,7 +4,7 @@ import type { Peers, Ports } from "../../src/member/ports";
 import type { Clock, Disk } from "../../src/base/ports";
 import { SeededRng } from "../../src/base/rng";
 import { wrapSyncs } from "../../src/storage/disk-wrap";
-import { compressOn } from "./compression";
+import { busyTimeOf, compressOn } from "./compression";
 import { VirtualClock } from "./clock";
 import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { PowerCutError, SimulatedDisk, type SimulatedDiskOptions } from "./disk";
@@ -73,6 +73,8 @@ export class World {
   readonly logged: LoggedLine[] = [];
   /** The difference between this machine's wall clock and the right time. */
   wallSkewMs = 0;
+  /** The share of the time in which the event loop counts as busy. */
+  busyShare = 0;
   readonly #rng: SeededRng;
   readonly #databases: SimulatedDatabases;
   /** The number of starts. Work that was scheduled before a crash does not run after it. */
@@ -139,6 +141,7 @@ export class World {
     };
     return {
       monotonicMs: () => this.clock.monotonicMs(),
+      processorBusyMs: busyTimeOf(this.clock, () => this.busyShare),
       wallMs: () => this.clock.wallMs() + this.wallSkewMs,
       after: (delayMs, callback) => this.clock.after(delayMs, alive(callback)),
       defer: (callback) => this.clock.defer(alive(callback)),

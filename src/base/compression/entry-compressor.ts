@@ -57,6 +57,8 @@ export function payloadBytes(entries: readonly Payload[]): number {
 }
 
 export class EntryCompressor {
+  /** While this is set, new runs are not compressed. Runs that are compressed already are still used. */
+  isSuspended = false;
   readonly #compress: Compress;
   readonly #isEnabled: () => boolean;
   readonly #runBytesMin: number;
@@ -103,7 +105,7 @@ export class EntryCompressor {
   #begin(entries: readonly Payload[]): Run {
     const run: Run = { payloads: entries.map(({ data }) => data), compressed: undefined, busy: undefined };
     const bytes = payloadBytes(entries);
-    if (bytes < this.#runBytesMin) return run;
+    if (bytes < this.#runBytesMin || this.isSuspended) return run;
     this.#known.set(run.payloads[0]!, run);
     if (this.#skip > 0) {
       this.#skip--;

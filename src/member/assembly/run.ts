@@ -109,6 +109,7 @@ function startTimers(core: Core, parts: MemberParts): void {
   });
   timers.every(100, () => {
     scheduler.tick();
+    parts.housekeeping.compressionBudget.tick();
     parts.hub.tick(clock.monotonicMs());
     parts.clockSync.check();
     core.history.check();

@@ -54,6 +54,7 @@ export function assembleStorage(
     member,
     log,
     loggedBytes,
+    compressor: core.opened.compressor,
     jobs: core.ports.startDatabaseJobs(databasePath, core.state),
     keepFrom: () => transfers.sender.keepFrom,
     logTruncated: (index, term) => core.raft.compactTo(index, term),

@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { attempt } from "../../base/attempt";
+import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { LogIndex, Term } from "../../base/ids";
 import { type Records, storedSchedule } from "../../state/backup-records";
@@ -30,6 +31,7 @@ import { Checkpoints } from "./checkpoints";
 import { CommitRetries } from "./commit-retries";
 import { Commits } from "./commits";
 import { Compaction } from "./compaction";
+import { CompressionBudget } from "./compression-budget";
 import { RowConversion } from "./conversion";
 import { Defragmentation } from "./defragmentation";
 import { FreePages } from "./free-pages";
@@ -49,6 +51,7 @@ interface HousekeepingParts extends Uses<"ports" | "report" | "fatal"> {
   readonly log: DurableLog;
   /** Bytes written to the Raft log since the member started. Used to estimate how much SQLite has written. */
   readonly loggedBytes: () => number;
+  readonly compressor: EntryCompressor;
   readonly jobs: DatabaseJobs;
   /** The log keeps all entries after this index, because a follower that installs a snapshot needs them. */
   readonly keepFrom: () => LogIndex | undefined;
@@ -62,6 +65,7 @@ export class Housekeeping {
   readonly compaction: Compaction;
   /** Undefined if automatic compaction is disabled. */
   autoCompaction: CompactionTarget | undefined;
+  readonly compressionBudget: CompressionBudget;
   readonly conversion: RowConversion;
   readonly defragmentation: Defragmentation;
   /** The last entry that is known to be archived at every backup destination. */
@@ -127,6 +131,14 @@ export class Housekeeping {
       defragmentation: this.defragmentation,
     });
     this.compaction = new Compaction({ ...paced(), finished: () => this.#freePages.check() });
+    this.compressionBudget = new CompressionBudget({
+      ...shared,
+      compressor: parts.compressor,
+      lastIndex: () => parts.log.lastIndex,
+      loggedBytes: parts.loggedBytes,
+      logSizeBytes: () => parts.log.sizeBytes,
+      hasSpareBytes: (bytes) => member.space.hasSpareBytes(bytes),
+    });
     this.conversion = new RowConversion({
       ...shared,
       commits,

@@ -21,7 +21,11 @@ interface Values {
 const prepared = new Map<string, KubernetesObjects>();
 
 /** A client for as many bytes as `--objects` objects of 4 KB have. */
-export function objectClient(bench: Bench, values: Values, count = 250_000): ObjectClient {
+export function objectClient(
+  bench: Partial<Pick<Bench, "quick" | "objects">>,
+  values: Values,
+  count = 250_000,
+): ObjectClient {
   const name = JSON.stringify(values);
   if (!prepared.has(name)) prepared.set(name, new KubernetesObjects(values));
   const objects = prepared.get(name)!;
@@ -138,6 +142,17 @@ export async function allPhases(sample: Sample): Promise<void> {
   if (bench.runs("start")) await restart(sample, client, server);
 }
 
+/** `--objects` does not apply, because it would only take longer. */
+async function pacedLoad({ bench, signal, record }: Sample): Promise<void> {
+  const client = objectClient({ quick: bench.quick }, { valueBytes: 4096 }, 10_000);
+  const server = await bench.start(largeQuota);
+  const [error] = await client.create([server], signal, 16, 500);
+  if (error !== undefined) throw new Error(error);
+  await deferredCost([server], signal);
+  await client.verify(server, signal);
+  record("size", (await databaseBytes(server, signal)) / 1e6);
+}
+
 function loadOnly(name: string, title: string, goal: number, values: Values, members = 1): Scenario {
   return {
     name,
@@ -166,12 +181,12 @@ export const largeObjectScenarios: readonly Scenario[] = [
       lower("load-cpu", "the same, CPU per write", "us", 0.6),
       lower("load-written", "the same, written to disk per object", "B", 0.5),
       lower("load-p99", "the same, probe p99", "ms"),
-      lower("size", "database size", "MB", 0.35),
+      lower("size", "database size", "MB", 0.95),
       lower("list-cpu", "two clients list everything: CPU", "ms", 0.6),
       { ...lower("list-p99", "the same, write p99 meanwhile", "ms"), ownGoal: 15 },
-      lower("list-time", "the same, time", "ms", 1),
+      lower("list-time", "the same, time", "ms", 0.9),
       higher("watch", "watch catch-up with previous values: events", "/s", 1.5),
-      lower("compaction-cpu", "compaction after a third was rewritten: CPU", "ms", 1.2),
+      lower("compaction-cpu", "compaction after a third was rewritten: CPU", "ms", 1),
       lower("compaction-p99", "the same, write p99 meanwhile", "ms", 1),
       lower("compaction-time", "the same, time until idle", "ms"),
       lower("compaction-written", "the same, written to disk", "MB"),
@@ -180,11 +195,17 @@ export const largeObjectScenarios: readonly Scenario[] = [
       lower("second-compaction-cpu", "a second such compaction: CPU", "ms"),
       lower("defragment-cpu", "defragmentation: CPU", "ms"),
       lower("defragment-p99", "the same, write p99 meanwhile", "ms"),
-      lower("snapshot-time", "snapshot: time", "ms", 1),
+      lower("snapshot-time", "snapshot: time", "ms", 1.2),
       lower("snapshot-cpu", "the same, CPU", "ms"),
       lower("start", "startup after kill -9", "ms", 0.4),
     ],
     run: sampled(allPhases),
+  },
+  {
+    name: "objects-paced",
+    pairs: 3,
+    rows: [lower("size", "database size after 10,000 objects of 4 KB at 500 writes/s", "MB", 0.55)],
+    run: sampled(pacedLoad),
   },
   loadOnly("objects3", "writes of 250,000 objects of 4 KB, three members", 2, { valueBytes: 4096 }, 3),
   loadOnly("objects-20k", "writes of 50,000 objects of 20 KB", 2, { valueBytes: 20_480 }),

@@ -106,7 +106,13 @@ export class ObjectClient {
    * Creates all objects as an API server does, each with one transaction: compare the revision, put, else get.
    * Continues after a failed request. Returns the errors.
    */
-  async create(servers: readonly Server[], signal: AbortSignal, inFlight: number): Promise<string[]> {
+  async create(
+    servers: readonly Server[],
+    signal: AbortSignal,
+    inFlight: number,
+    perSecond = Infinity,
+  ): Promise<string[]> {
+    const startedAtMs = performance.now();
     const errors: string[] = [];
     const connections = connectionsPerMember * servers.length;
     let next = 0;
@@ -114,6 +120,8 @@ export class ObjectClient {
       while (next < this.count) {
         signal.throwIfAborted();
         const index = next++;
+        const earlyMs = startedAtMs + (1_000 * index) / perSecond - performance.now();
+        if (earlyMs > 0) await Bun.sleep(earlyMs);
         let succeeded = false;
         try {
           await callRaw(connection, methodPaths.txn, this.#encodeCreate(index), (bytes) =>
