@@ -60,8 +60,8 @@ export interface Call {
  */
 export interface PartSender {
   /**
-   * Announces the size of the message. `memoryBytes` count as an unread response until the call ends.
-   * Throws `overloaded` if there is no space for them.
+   * Sends the message's length prefix, and reserves `memoryBytes` in the budget for unread responses until the call
+   * ends. Throws `overloaded` if that budget is exhausted.
    */
   beginParts(totalBytes: number, memoryBytes: number): void;
   /** Resolves when the connection has taken the part or the call has ended. Its memory can then be reused. */

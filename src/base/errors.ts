@@ -155,7 +155,7 @@ export const refusals = {
   ),
   /** Only Keelson has this error. */
   rangeExceedsMessage: resourceExhausted(
-    "keelson: range exceeds the 4 GiB of a gRPC message: read it in pages with a limit",
+    "keelson: range response exceeds the maximum gRPC message size (4 GiB): set a limit and paginate",
   ),
   /** Only Keelson has this error. It is the cancel reason of a watch that was not created. */
   tooManyWatchers: resourceExhausted(

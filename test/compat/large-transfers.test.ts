@@ -67,7 +67,7 @@ test("twenty lists of the whole store, half of them stalled, take less than 100 
   await client.write([server], signal, 1, 100);
   await compact(server, signal, await client.revision(server, signal));
   for (const read of stalled) expect((await read()).status).toMatch(/^[1-9]/);
-  expect(server.log()).toContain("aborted a partly sent range response");
+  expect(server.log()).toContain("aborted a partially sent range response");
 });
 
 test("an upgrade from 0.6.0 and a rollback work after bulk loads, with a snapshot in each direction", async () => {

@@ -1,6 +1,6 @@
 /**
- * Runs whose values compress, and whose members change --compression at each start and are busy from time to time. So
- * members differ in how they store rows, send each other both forms, and crash during conversions.
+ * Simulation runs with compressible values. Members change --compression at each start, so they store rows differently,
+ * send each other both forms, and crash during conversions. Periods of high load also suspend the log's compression.
  */
 import { compressedDataLevel } from "../../src/base/feature-level";
 import { SeededRng } from "../../src/base/rng";

@@ -15,12 +15,13 @@ import type { ReadPace } from "./read-pace";
 /** A part ends with the record that reaches either limit. A connection sends up to 256 KiB in one turn. */
 const partKeysMax = 512;
 const partBytes = 224 * 1024;
-/** The memory of a call besides its longest record: one part, and its copies in the connection and the socket. */
+/** Estimated memory per call, excluding its largest record: one part, plus copies in the connection and socket. */
 const callBytes = 1024 ** 2;
 /** gRPC has 32 bits for the length of a message. */
 const messageBytesMax = 2 ** 32 - 1;
-/** How long a client that keeps reading may delay a compaction: usually, and if the space is needed. */
+/** How long a client that is still reading may delay a compaction. */
 const compactionDelayMsMax = 60_000;
+/** The same limit when the database is close to its quota or is growing quickly. */
 const urgentDelayMsMax = 10_000;
 
 export interface RangeOutcome {
@@ -72,9 +73,7 @@ export async function sendInParts(range: MeasuredRange): Promise<RangeOutcome> {
     found.keys += keys;
     found.bytes += encoded.length;
     if (found.bytes > size.bytes || (done && found.bytes < size.bytes))
-      throw new DamagedStateError(
-        "the rows of a range do not have the sizes that the key index has recorded",
-      );
+      throw new DamagedStateError("row sizes do not match the key index");
     part = encoded;
     isRead = done;
   }

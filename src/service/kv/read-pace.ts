@@ -1,4 +1,4 @@
-/** Paces reads that advance only as fast as their clients receive. `member/waiting.md` lists what they may hold. */
+/** Scheduling and backpressure for streamed reads. `member/waiting.md` lists the limits on slow clients. */
 import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
@@ -16,7 +16,7 @@ interface Slice {
 }
 
 export class ReadPace {
-  /** Without fair scheduling, lets only one read take a step in each turn of the event loop. */
+  /** When fair scheduling is disabled, this limits streamed reads to one slice per event-loop turn. */
   readonly #steps = new Gate(1);
 
   constructor(private readonly member: MemberWith<"quotas">) {}
@@ -41,7 +41,7 @@ export class ReadPace {
     });
   }
 
-  /** Waits until the client has `received` a part. Calls `check` first and then every second. It may throw. */
+  /** Waits until the client has `received` a part. Calls `check` first and then every second. To abort, `check` throws. */
   async waitForClient(received: Promise<void>, check: (isStalled: boolean) => void): Promise<void> {
     const isReceived = received.then(() => true);
     for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {

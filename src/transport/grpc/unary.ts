@@ -19,7 +19,7 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
   answer: Answer<DescMessage> | undefined;
   answerBytes = 0;
   #taken = false;
-  /** Set if the response is sent in parts. `waitedMs` is how long they have waited for the client. */
+  /** Set if the response is sent in parts. `waitedMs` is the total time spent waiting for the client to read. */
   #parts: { readonly releaseMemory: () => void; waitedMs: number } | undefined;
 
   protected override get handled(): HandledCall {
@@ -89,7 +89,7 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
 
   async sendPart(part: Uint8Array): Promise<void> {
     if (this.over) return;
-    assert(part.length < this.stream.missingBytes, "a response is longer than announced");
+    assert(part.length < this.stream.missingBytes, "response size exceeds its length prefix");
     const queuedAtMs = performance.now();
     this.answeredAtMs = queuedAtMs - this.#parts!.waitedMs;
     this.stream.sendPart(part);
@@ -98,7 +98,7 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
   }
 
   #sendLastPart({ chunks, bytes }: Encoded): void {
-    assert(bytes === this.stream.missingBytes, "a response does not have the announced size");
+    assert(bytes === this.stream.missingBytes, "response size does not match its length prefix");
     this.core.observer.sent?.(this.row, this.answerBytes);
     for (const chunk of chunks) this.stream.sendPart(chunk);
     this.stream.finishOk();
@@ -110,7 +110,7 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
     if (this.core.stopping) return void this.close(status.code, status);
     // grpc-go reports a truncated message as "unexpected EOF", so only this line shows the cause.
     if (status.code !== GrpcCode.deadlineExceeded)
-      this.core.settings.log("warn", "aborted a partly sent range response", {
+      this.core.settings.log("warn", "aborted a partially sent range response", {
         remote: this.remote,
         error: status.message,
       });
