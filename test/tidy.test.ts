@@ -178,6 +178,13 @@ test("only base/domain/majority.ts computes a majority", () => {
   expect(product.filter(({ text }) => halves.test(text)).map(({ path }) => path)).toEqual([]);
 });
 
+/** Why: test files share processes, and a timer from an earlier file would fire while the simulator forbids real time. */
+test("the simulator's seeds run only in processes of their own", () => {
+  const importsRunner = /^import [^;]*\brun(?:Managed)?Seed\b[^;]*\/(?:simulation|run-seed)";/m;
+  const importers = sources.filter(({ text }) => importsRunner.test(text)).map(({ path }) => path);
+  expect(importers.sort()).toEqual(["test/sim/run.ts", "test/sim/serve-seeds.ts"]);
+});
+
 /** Why: unfinished work belongs into an issue, and a silenced checker checks nothing. */
 test("no markers of unfinished work, no silenced checks", () => {
   const marker =

@@ -2,6 +2,7 @@
 import { availableParallelism } from "node:os";
 import { runPool, type SeedResult } from "./pool";
 import type { SeedRequest } from "./serve-seeds";
+import type { RunResult } from "./simulation";
 
 export const workers = availableParallelism();
 
@@ -21,7 +22,21 @@ export async function run(seeds: readonly SeedRequest[], planted?: string): Prom
   return results;
 }
 
-export function failures(results: readonly SeedResult[]): string[] {
+/** Runs the seeds one after another in one new process. The results omit the CPU time, so they can be compared. */
+export async function runInOrder(seeds: readonly SeedRequest[]): Promise<RunResult[]> {
+  const results: RunResult[] = [];
+  await runPool({
+    workers: 1,
+    seeds,
+    done: ({ tookMs: _tookMs, ...result }) => {
+      results.push(result);
+      return true;
+    },
+  });
+  return results;
+}
+
+export function failures(results: readonly RunResult[]): string[] {
   return results.filter(({ ok }) => !ok).map(({ seed, violation }) => `seed ${seed}: ${violation}`);
 }
 

@@ -58,6 +58,7 @@ async function open(
   const log = new CapturingLogger();
   const kv = { range: () => create(RangeResponseSchema, { count: 7n }) };
   const grpc = new GrpcServer({ methods: bindMethods({ kv }) });
+  closers.push(() => grpc.stop(0));
   const http = createHttpServer((request, response) => {
     const { encrypted = false } = request.socket as Socket & { encrypted?: boolean };
     response.end(`${request.url} ${encrypted} ${verifiedCertificateOf(request.socket)?.commonName}`);
@@ -72,10 +73,7 @@ async function open(
     rejections,
     tls: (secured) => new TlsAcceptor(settings, secured),
   });
-  closers.push(
-    () => grpc.stop(0),
-    () => listener.close(),
-  );
+  closers.push(() => listener.close());
   return { listener, log, files, port: Number(new URL(listener.urls[0]!).port) };
 }
 
