@@ -183,19 +183,25 @@ test("downloads end when authentication is enabled, and when their user loses th
     const login = user === undefined ? {} : await loggedIn(client, user);
     const snapshot = client.stream(Maintenance.method.snapshot, login);
     snapshot.send({});
-    const range = client.stream(KV.method.rangeStream, login);
-    range.send({ key: bytes("a"), rangeEnd: bytes("b") });
-    for (const stream of [snapshot, range]) stream.http2Stream.pause();
-    await until("both have begun", () =>
-      [snapshot, range].every((one) => one.http2Stream.readableLength > 0),
-    );
+    // The test client can only pause streams. On the wire, a unary response is a stream with one message.
+    const unaryRange = { ...KV.method.range, methodKind: "server_streaming" } as const;
+    const ranges = [client.stream(KV.method.rangeStream, login), client.stream(unaryRange, login)];
+    for (const range of ranges) {
+      range.send({ key: bytes("a"), rangeEnd: bytes("b") });
+      range.http2Stream.end();
+    }
+    const streams = [snapshot, ...ranges];
+    for (const stream of streams) stream.http2Stream.pause();
+    await until("all have begun", () => streams.every((one) => one.http2Stream.readableLength > 0));
     const targets = ["/api/v1/keys?prefix=a/", "/ui/keys/export?prefix=a/&format=ndjson"];
     const downloads = await Promise.all(
       targets.map((target) => stalledDownload(server, target, user && basic(user))),
     );
     await revoke();
-    for (const stream of [snapshot, range]) stream.http2Stream.resume();
-    for (const stream of [snapshot, range]) expect(await stream.ended(60_000)).toEqual(refusal(reason));
+    for (const stream of streams) stream.http2Stream.resume();
+    const statuses = await Promise.all(streams.map((stream) => stream.ended(60_000)));
+    // Revocation cancels the two streaming calls. Range is unary, and fails its next permission check.
+    expect(statuses).toEqual([refusal(reason), refusal(reason), refusal("permissionDenied")]);
     for (const rest of downloads) expect((await rest()).includes("a/last")).toBe(false);
   }
 
