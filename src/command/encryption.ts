@@ -23,7 +23,7 @@ const rotateCommand = command({
     const request = { path: "/maintenance/rotate-data-keys", body: { member: flags.member } };
     const result = await runJob<{ members: string[] }>(await Remote.of(flags), request, {
       what: "the rotation",
-      progress: { ...progressOf(flags), unit: undefined },
+      progress: { ...progressOf(flags), unit: undefined, ifStalled: "check keelson status" },
       ifCanceled: "stopped waiting; the members continue to re-encrypt their data",
       checkWith: "keelson status",
     });

@@ -5,6 +5,8 @@ import { complain, isTerminal, outputStream } from "./output";
 /** Work that ends sooner shows no bar. */
 const quietMs = 300;
 const lineIntervalMs = 10_000;
+/** After this long without progress, the estimate of the remaining time is no longer shown. */
+const stalledMs = 10_000;
 
 /** `text` replaces the percentage, rate and remaining time. */
 export type Report = (done: number, total: number, text?: string) => void;
@@ -15,15 +17,27 @@ export interface ProgressOptions {
   /** Prints a line every few seconds if standard error is not a terminal. Otherwise nothing is shown there. */
   readonly logsLines?: boolean;
   readonly isHidden?: boolean;
+  /** Advice that is shown while there is no progress. */
+  readonly ifStalled?: string;
+}
+
+function percentText(done: number, total: number): string {
+  return `${Math.floor((100 * done) / Math.max(1, total))} %`;
+}
+
+function stalledText(done: number, total: number, unchangedMs: number, advice: string | undefined): string {
+  const text = `${percentText(done, total)} | unchanged for ${written(spanOf(unchangedMs))}`;
+  return advice === undefined ? text : `${text}; ${advice}`;
 }
 
 function progressText(done: number, total: number, elapsedMs: number, unit: ProgressOptions["unit"]): string {
+  if (done === 0) return percentText(done, total);
   const perSecond = (1_000 * done) / Math.max(1, elapsedMs);
   const rate =
     unit === "bytes" ? `${written(bytesOf(perSecond))}/s` : `${countOf(Math.round(perSecond))} keys/s`;
-  const seconds = Math.ceil((total - done) / Math.max(1, perSecond));
+  const seconds = Math.ceil((total - done) / perSecond);
   const left = written(spanOf(seconds * 1_000));
-  return `${Math.floor((100 * done) / Math.max(1, total))} % | ${unit ? `${rate} | ` : ""}${left} left`;
+  return `${percentText(done, total)} | ${unit ? `${rate} | ` : ""}${left} left`;
 }
 
 async function createBar() {
@@ -41,17 +55,25 @@ async function createBar() {
 
 export async function withProgress<Result>(
   work: (report: Report) => Promise<Result> | Result,
-  { unit, logsLines = false, isHidden = false }: ProgressOptions = {},
+  { unit, logsLines = false, isHidden = false, ifStalled }: ProgressOptions = {},
 ): Promise<Result> {
   if (isHidden || !(logsLines || isTerminal(2))) return work(() => {});
   const bar = isTerminal(2) ? await createBar() : undefined;
   const startMs = performance.now();
   let dueMs = bar === undefined ? lineIntervalMs : quietMs;
+  let lastChange = { done: 0, elapsedMs: 0 };
   try {
     return await work((done, total, ownText) => {
       const elapsedMs = performance.now() - startMs;
+      if (done !== lastChange.done) lastChange = { done, elapsedMs };
       if (elapsedMs < dueMs) return;
-      const text = ownText ?? progressText(done, total, elapsedMs, unit);
+      const unchangedMs = elapsedMs - lastChange.elapsedMs;
+      const isStalled = unchangedMs >= stalledMs;
+      const text =
+        ownText ??
+        (isStalled
+          ? stalledText(done, total, unchangedMs, ifStalled)
+          : progressText(done, total, elapsedMs, unit));
       if (bar === undefined) {
         dueMs = elapsedMs + lineIntervalMs;
         complain(text);
