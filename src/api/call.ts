@@ -50,7 +50,7 @@ export interface Call {
   readonly cleanupCaller?: Caller;
   /** Throws `overloaded` if the responses that clients have not read yet leave no space for a large one of `bytes`. */
   refuseBesideUnread?(bytes: number): void;
-  /** Present if the client has called Range, and the transport can start to send a response that is incomplete. */
+  /** Set for Range calls if the transport can send the response incrementally. */
   readonly partSender?: PartSender | undefined;
 }
 
@@ -64,7 +64,7 @@ export interface PartSender {
    * ends. Throws `overloaded` if that budget is exhausted.
    */
   beginParts(totalBytes: number, memoryBytes: number): void;
-  /** Resolves when the connection has taken the part or the call has ended. Its memory can then be reused. */
+  /** Resolves when `part` has left the send queue or the call has ended. The caller may then reuse the buffer. */
   sendPart(part: Uint8Array): Promise<void>;
 }
 

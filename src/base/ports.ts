@@ -20,7 +20,7 @@ export interface Clock {
   defer(callback: () => void): void;
   /** How long the event loop has been runnable without getting a processor, in total. Undefined if unknown. */
   processorWaitMs?(): number | undefined;
-  /** The same, plus the time for which it has run. */
+  /** Total time that the event loop has spent running or waiting for a CPU. Undefined if unknown. */
   processorBusyMs?(): number | undefined;
 }
 

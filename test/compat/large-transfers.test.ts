@@ -80,7 +80,7 @@ test("an upgrade from 0.6.0 and a rollback work after bulk loads, with a snapsho
   });
   held.defer(() => cluster.kill());
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-  // That is enough to have the log truncated.
+  // Enough objects to trigger log truncation, so that a stopped member needs a snapshot.
   const client = objectsOf(25_000);
   const restart = async (member: ClusterMember, build = {}) => {
     await member.stop();

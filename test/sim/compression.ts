@@ -1,4 +1,4 @@
-/** The ports that decide about compression, and perform it, under virtual time. */
+/** Simulated compression and CPU load, in virtual time. */
 import { type Compress, compressionLevel } from "../../src/base/compression/zstd";
 import type { Clock } from "../../src/base/ports";
 

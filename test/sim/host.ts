@@ -65,7 +65,7 @@ interface HostOptions {
   readonly member: MemberOptions;
   /** Overrides `member.compression` for each life of the process. */
   readonly compressionAt?: (life: number) => boolean;
-  /** The share of the time in which the event loop counts as busy. */
+  /** Simulated event loop utilization, from 0 to 1. */
   readonly busyShareAt?: (atMs: number) => number;
   readonly joining?: JoinPlan;
   /** Runs the process, instead of starting one member. */

@@ -73,7 +73,7 @@ export class World {
   readonly logged: LoggedLine[] = [];
   /** The difference between this machine's wall clock and the right time. */
   wallSkewMs = 0;
-  /** The share of the time in which the event loop counts as busy. */
+  /** Simulated event loop utilization, from 0 to 1. */
   busyShare = 0;
   readonly #rng: SeededRng;
   readonly #databases: SimulatedDatabases;

@@ -57,7 +57,7 @@ export function payloadBytes(entries: readonly Payload[]): number {
 }
 
 export class EntryCompressor {
-  /** While this is set, new runs are not compressed. Runs that are compressed already are still used. */
+  /** If true, new entries are left uncompressed. Existing compression results are still reused. */
   isSuspended = false;
   readonly #compress: Compress;
   readonly #isEnabled: () => boolean;

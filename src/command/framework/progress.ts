@@ -17,7 +17,7 @@ export interface ProgressOptions {
   /** Prints a line every few seconds if standard error is not a terminal. Otherwise nothing is shown there. */
   readonly logsLines?: boolean;
   readonly isHidden?: boolean;
-  /** Advice that is shown while there is no progress. */
+  /** A hint to append to the progress line when the work has stalled. */
   readonly ifStalled?: string;
 }
 

@@ -1,4 +1,4 @@
-/** Suspends the log's compression while a bulk load needs the CPU time. See `README.md`. */
+/** Suspends Raft log compression while a bulk load saturates the event loop. See `README.md`. */
 import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import type { Clock } from "../../base/ports";
 import type { MemberOptions } from "../options";
@@ -7,8 +7,8 @@ interface CompressionBudgetParts {
   readonly options: Pick<MemberOptions, "bounds">;
   readonly clock: Pick<Clock, "monotonicMs" | "processorBusyMs">;
   readonly compressor: Pick<EntryCompressor, "isSuspended">;
-  /** The last index of the log, and the bytes that were written to it, counted before compression. */
   readonly lastIndex: () => number;
+  /** Total bytes appended to the log, before compression. */
   readonly loggedBytes: () => number;
   readonly logSizeBytes: () => number;
   readonly hasSpareBytes: (bytes: number) => boolean;
@@ -19,17 +19,17 @@ interface CompressionBudgetParts {
  * time is spent per request, so compression saves many bytes for a small share of the time.
  */
 const bulkEntryBytes = 16 * 1024;
-/** Compression stops when the event loop runs, or waits for a processor, for this share of the time. */
+/** Compression is suspended at this event loop utilization, which includes time spent waiting for a CPU. */
 const saturatedShare = 0.8;
-/** It resumes below this share. The member then waits for its clients, its disk or its links. */
+/** Compression resumes below this utilization, where the CPU is no longer the bottleneck. */
 const idleShare = 0.6;
-/** A longer log is compressed, because the log that is kept for a lagging archive is limited in bytes. */
+/** Above this log size, always compress, so that a lagging archive reaches the log retention limit later. */
 const logBytesMax = 512 * 1024 ** 2;
 
 export class CompressionBudget {
   #lastIndex = 0;
   #loggedBytes = 0;
-  /** The clocks at the last tick, if there was a bulk load. */
+  /** The time sample from the previous tick. Undefined outside of a bulk load. */
   #reading: { readonly atMs: number; readonly busyMs: number } | undefined;
 
   constructor(private readonly parts: CompressionBudgetParts) {}
@@ -41,7 +41,7 @@ export class CompressionBudget {
     compressor.isSuspended = isBusy && logSizeBytes() < logBytesMax && hasSpareBytes(logBytesMax);
   }
 
-  /** How busy a bulk load has kept the event loop since the last tick. 0 if there was none, or if that is unknown. */
+  /** Returns the event loop utilization since the last tick, or 0 if it is unknown or no bulk load is running. */
   #bulkLoadShare(): number {
     const { options, clock, lastIndex, loggedBytes } = this.parts;
     const entries = lastIndex() - this.#lastIndex;

@@ -36,7 +36,7 @@ const largeRangesMax = 4;
 const sendingSlotMs = 100;
 /** A response up to this size is built in memory, so that its client neither delays compaction nor fails because of it. */
 const builtBytesMax = 4 * 1024 ** 2;
-/** Measuring this many keys takes about a millisecond. */
+/** Keys to scan per step when computing the response size. One step takes about a millisecond. */
 const measuredKeysMax = 4_096;
 
 /** Limits for the responses that are built in memory. */
@@ -65,11 +65,11 @@ export class LargeRanges {
     this.gate = member.scheduler.gate(largeRangesMax, waitingRangesMax, { reserves: true });
   }
 
-  /** The request must be validated. A linearizable one must already have waited for its read index. */
+  /** The caller must first validate the request and, for a linearizable read, wait for the read index. */
   async answer(request: RangeRequest, call: Call): Promise<EncodedMessage> {
     const freeSlot = await this.gate.enter(call);
     try {
-      // Permissions may have changed, or damage may have been found, during the wait for the slot.
+      // Check again: while the request was queued, permissions may have changed or corruption may have been detected.
       checkRead(this.member, call, request.key, request.rangeEnd);
       this.member.health.consistency.refuseWhenDamaged();
       return await this.#metered(request, call, freeSlot);
@@ -80,7 +80,7 @@ export class LargeRanges {
 
   async #metered(request: RangeRequest, call: Call, freeSlot: () => void): Promise<EncodedMessage> {
     let beganAtMs = this.member.monotonicMs();
-    // Waits for the client do not count, so that a slow client does not make the member look slow.
+    // Exclude time spent waiting for the client, so that a slow client does not make the member look slow.
     const waited = (durationMs: number): void => void (beganAtMs += durationMs);
     try {
       const { message, found } = await this.#read(request, call, freeSlot, waited);

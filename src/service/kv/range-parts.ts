@@ -1,4 +1,4 @@
-/** Sends one large RangeResponse in parts. The rows of each part are read when the connection has taken the previous one. */
+/** Sends one large RangeResponse in parts. Each part is read from the database only after the previous one is sent. */
 import type { Call, PartSender } from "../../api/call";
 import { refuse } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
@@ -38,7 +38,7 @@ interface MeasuredRange {
   readonly request: RangeRequest;
   readonly sliced: SlicedRange;
   readonly size: RangeSize;
-  /** Reports each wait for the client. */
+  /** Called after each part with the time spent waiting for the client. */
   readonly waited: (durationMs: number) => void;
 }
 

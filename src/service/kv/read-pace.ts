@@ -4,7 +4,7 @@ import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
 
-/** A client that has not taken its next part for this long is stalled. */
+/** A client is considered stalled if sending one part of the response takes longer than this. */
 const stalledMs = 10_000;
 const checkIntervalMs = 1_000;
 
@@ -21,7 +21,7 @@ export class ReadPace {
 
   constructor(private readonly member: MemberWith<"quotas">) {}
 
-  /** Runs `read` when it is the call's turn, and charges the call for it. */
+  /** Schedules one slice of a read, and reports its time and bytes to the fair scheduler. */
   step<Result extends Slice>(call: Call, read: () => Result): Promise<Result> {
     const { member } = this;
     const run = (): Result => {
@@ -41,7 +41,7 @@ export class ReadPace {
     });
   }
 
-  /** Waits until the client has `received` a part. Calls `check` first and then every second. To abort, `check` throws. */
+  /** Waits for `received`. Calls `check` immediately and then once a second, and rejects if it throws. */
   async waitForClient(received: Promise<void>, check: (isStalled: boolean) => void): Promise<void> {
     const isReceived = received.then(() => true);
     for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {

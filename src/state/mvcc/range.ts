@@ -36,7 +36,7 @@ interface RangeSlice<Record = Uint8Array> {
   readonly more: boolean;
 }
 
-/** What the key index knows about a response before any record is read. */
+/** The size of a range response, computed from the key index without reading any rows. */
 export interface RangeSize {
   /** The size of all records as protobuf fields, each with a tag of one byte and its length. */
   readonly bytes: number;

@@ -36,7 +36,7 @@ test.each([
   }
 });
 
-/** Calls a handler that sends `content` in parts from one buffer, and runs `beforeEnd` before the last part. */
+/** Makes a call whose handler streams `content` through a reused buffer. `beforeEnd` runs before the last part. */
 async function inParts(content: Buffer, beforeEnd: (running: Running) => unknown) {
   const range = async (_request: unknown, { partSender }: Call) => {
     const part = Buffer.alloc(content.length / 10);

@@ -142,7 +142,7 @@ export async function allPhases(sample: Sample): Promise<void> {
   if (bench.runs("start")) await restart(sample, client, server);
 }
 
-/** `--objects` does not apply, because it would only take longer. */
+/** Ignores `--objects`: at a fixed write rate, more objects would only make the run longer. */
 async function pacedLoad({ bench, signal, record }: Sample): Promise<void> {
   const client = objectClient({ quick: bench.quick }, { valueBytes: 4096 }, 10_000);
   const server = await bench.start(largeQuota);
