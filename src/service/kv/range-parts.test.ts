@@ -64,6 +64,7 @@ function filled(options = { compression: true, quotaBytes: 1e9 }) {
     clock,
     member,
     slowReads,
+    put,
     built: (shape: Shape = all) =>
       Buffer.concat(clock.settle(kv.range(create(RangeRequestSchema, shape), new FakeCall())).chunks),
     list(receive = () => Promise.resolve(), shape: Shape = all): Reader {
@@ -174,6 +175,18 @@ test("if the database is almost full, a reader still has ten seconds after a com
   changeAndCompact();
   clock.run(13_000);
   expect(readers.map(({ outcome }) => outcome)).toEqual(["complete", refuse("compacted").message]);
+});
+
+test("a reader is aborted before the history that it holds causes NOSPACE", () => {
+  const { clock, list, put, changeAndCompact } = filled({ compression: false, quotaBytes: 8e6 });
+  const reader = list(never);
+  // This writes twice the quota in less than the ten seconds that a reader normally gets.
+  for (let round = 0; round < 40; round++) {
+    changeAndCompact();
+    clock.run(200);
+    put(0, 400_000);
+  }
+  expect(reader.outcome).toBe(refuse("compacted").message);
 });
 
 test("a canceled reader releases its revision", () => {

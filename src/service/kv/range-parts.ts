@@ -88,7 +88,8 @@ function compactionDelayCheck({ member, sliced }: MeasuredRange): (isStalled: bo
     sinceMs ??= member.monotonicMs();
     const delayMsMax = space.held.isUrgent ? urgentDelayMsMax : compactionDelayMsMax;
     const isOverdue = member.monotonicMs() - sinceMs > delayMsMax;
-    if (isStalled || isOverdue || !space.hasSpareBytes()) throw refuse("compacted");
+    const isSpaceRunningOut = space.held.isAtLimit || !space.hasSpareBytes();
+    if (isStalled || isOverdue || isSpaceRunningOut) throw refuse("compacted");
   };
 }
 
