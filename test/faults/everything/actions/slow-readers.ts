@@ -1,9 +1,12 @@
 /** A backup or a download takes long, while the clients write more than the quota holds. */
 import { messageOf } from "../../../../src/base/errors";
 import type { ClusterMember } from "../../../tools/cluster";
+import { GrpcClient } from "../../../tools/grpc-client";
 import { backupConditions } from "../checks/alarms";
-import { Churn } from "../checks/churn";
+import { Churn, churnPrefix } from "../checks/churn";
+import { startStalledList } from "../checks/stalled-list";
 import { pick } from "../draw";
+import { secureUrl } from "../members";
 import { SnapshotClient } from "../snapshot-client";
 import type { Action, World } from "../world";
 
@@ -79,11 +82,14 @@ async function churnBesideDownloads(
   const churn = new Churn(world, member, keyCount);
   await churn.fill();
   const clients = Object.entries({ slow: download(slowBytesPerSecond / 8), stalled: download(0) });
+  const listClient = new GrpcClient(secureUrl(member), world.secrets.root);
   try {
     await journal.until("the downloads have started", () =>
       clients.every(([, one]) => one.receivedBytes > 0),
     );
+    const finishList = await startStalledList(world, listClient, churnPrefix);
     await churn.overwrite();
+    await finishList();
     for (const [name, client] of clients) {
       client.bytesPerSecond = 100 * slowBytesPerSecond;
       const outcome = await journal.until(`the ${name} download ends`, () =>
@@ -94,6 +100,7 @@ async function churnBesideDownloads(
       journal.check("slow transfers complete", isRight ? [] : [`the ${name} download was ${outcome}`]);
     }
   } finally {
+    listClient.close();
     for (const [, client] of clients) {
       client.bytesPerSecond = Infinity;
       client.close();

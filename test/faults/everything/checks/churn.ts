@@ -9,7 +9,7 @@ import { operatorPrefix } from "../epoch";
 import { quotaBytes, secureUrl } from "../members";
 import type { World } from "../world";
 
-const prefix = `${operatorPrefix}load/`;
+export const churnPrefix = `${operatorPrefix}load/`;
 /** What one value takes after compression. */
 const valueBytes = 128 * 1024;
 const writesPerCompaction = 8;
@@ -42,7 +42,7 @@ export class Churn {
   async clear(): Promise<void> {
     const { operator, epoch } = this.world;
     this.#client?.close();
-    await operator.send("DELETE", `/keys?prefix=${prefix}`);
+    await operator.send("DELETE", `/keys?prefix=${churnPrefix}`);
     await epoch.write(this.member);
     await this.#compact(epoch.recorder.revision);
   }
@@ -63,7 +63,7 @@ export class Churn {
   async #put(): Promise<number> {
     const { journal, secrets } = this.world;
     const request = {
-      key: utf8(`${prefix}${this.#writes++ % this.keyCount}`),
+      key: utf8(`${churnPrefix}${this.#writes++ % this.keyCount}`),
       value: utf8(randomBytes(valueBytes).toBase64()),
     };
     let [sinceMs, losses] = [performance.now(), Infinity];
