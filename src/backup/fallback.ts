@@ -8,11 +8,16 @@ import { earlierPlans, endOf, formatPreciseTime, type RestorePlan } from "./rest
 import type { Segment } from "./segment";
 import { checkFile } from "../destination/checked";
 import type { Store } from "../destination/store";
+import { staleStateWarnings } from "./standby";
 
 interface Outcome<Result> {
   readonly result: Result;
   /** The backup from which `result` was restored. */
   readonly backup: Backup;
+  /** Set if the restored state is a standby's: it has all writes of the source up to this time. */
+  readonly standbyUntilMs: number | undefined;
+  /** The damage that was bypassed. `warnings` includes it. */
+  readonly bypassed: readonly string[];
   readonly warnings: readonly string[];
 }
 
@@ -29,10 +34,12 @@ export async function restoreWithFallback<Result>(
   let earlier: ReturnType<typeof earlierPlans> | undefined;
   for (let tried = plan; ;) {
     try {
-      const result = await restore(tried);
+      let { standbyUntilMs } = tried.backup;
+      const result = await restore({ ...tried, onReplayed: (untilMs) => void (standbyUntilMs = untilMs) });
       const used = `used backup ${tried.backup.name} and the archived log instead`;
-      const warnings = [...(plan.skipped ?? []), ...damage].map((problem) => `${problem}; ${used}`);
-      return { result, backup: tried.backup, warnings };
+      const bypassed = [...(plan.skipped ?? []), ...damage].map((problem) => `${problem}; ${used}`);
+      const warnings = [...bypassed, ...staleStateWarnings(plan, standbyUntilMs)];
+      return { result, backup: tried.backup, standbyUntilMs, bypassed, warnings };
     } catch (error) {
       if (error instanceof MissingIdentity && damage.length > 0)
         throw new MissingIdentity(

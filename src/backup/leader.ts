@@ -33,7 +33,7 @@ export interface Leader {
   readonly state: HashSource["state"] &
     Pick<
       StateMachine,
-      "appliedIndex" | "digest" | "lineage" | "namedRecords" | "resetIndex" | "sizes" | "store"
+      "appliedIndex" | "digest" | "lineage" | "namedRecords" | "resetIndex" | "sizes" | "standby" | "store"
     >;
   readonly log: {
     readonly firstIndex: LogIndex;

@@ -12,6 +12,7 @@ import { cutTimeMs, entryAction, judgeSegmentEnd, overlapAgrees } from "./replay
 import { pointText, type RestorePlan } from "./restore-plan";
 import { type ArchivedEntry, pathOf, type Segment, stateOfSegment } from "./segment";
 import { TimeCut } from "./time-cut";
+import { cutAtRevision } from "./standby";
 
 /** How many log segments are downloaded in parallel. Most segments are small. */
 const parallelSegments = 8;
@@ -22,6 +23,7 @@ export class LogReplay {
   readonly #cut: TimeCut | undefined;
   readonly #omitted: OmittedRecords;
   #readIndex: LogIndex;
+  #hasCutEntry = false;
   /** The entries of the last segment that had any. */
   #previousEntries: readonly ArchivedEntry[] = [];
   /** The latest revision at which the state is known to equal the cluster's. */
@@ -66,6 +68,8 @@ export class LogReplay {
         );
         if (action === "stop") return;
         if (action === "replay") this.#replay(entry);
+        // The cluster applied the whole entry, so the segment's revision and digest do not describe this state.
+        if (this.#hasCutEntry) return;
       }
       this.#requireRecordedState(segment, digest);
       progress(++done, all.length);
@@ -94,8 +98,11 @@ export class LogReplay {
     this.#readIndex = index;
     const command = data.length === 0 ? undefined : decodeCommand(data);
     if (this.#cut?.includes(command) === false) return;
-    state.apply(index, term, this.#omitted.replayed(command), false, data);
+    const revision = this.plan.point.revision ?? this.plan.untilRevision;
+    const cut = command && revision !== undefined ? cutAtRevision(command, revision) : undefined;
+    state.apply(index, term, this.#omitted.replayed(cut ?? command), false, data);
     while (state.pending) state.resume();
+    this.#hasCutEntry = cut !== undefined && state.revision === revision;
     while (state.compactionPending) state.compactionStep(sweepRows);
     this.observe(state);
   }

@@ -29,6 +29,8 @@ const ManifestShape = Type.Object({
   dueAtMs: Type.Optional(TimeMs),
   takenAtMs: TimeMs,
   tookMs: Count,
+  /** For a standby: the backup has all writes of the source up to this time. */
+  standbyUntilMs: Type.Optional(TimeMs),
   revision: Count,
   appliedIndex: Count,
   appliedTerm: Count,

@@ -35,7 +35,11 @@ interface Known extends Omit<Report, "destination"> {
 export class RecoveryPoints {
   #known = new Map<string, Known>();
 
-  constructor(private readonly clock: { logTimeMs(): number; monotonicMs(): number }) {}
+  /** On a standby, `completeUntilMs` subtracts the lag that it had at a given time. */
+  constructor(
+    private readonly clock: { logTimeMs(): number; monotonicMs(): number },
+    private readonly completeUntilMs: (timeMs: number) => number = (timeMs) => timeMs,
+  ) {}
 
   note(reports: readonly Report[]): void {
     for (const { destination, archivedUntilMs, uncheckedMs, suspension } of reports) {
@@ -87,7 +91,7 @@ export class RecoveryPoints {
     const untilMs = this.#latest(completeUntilMs, known.archivedUntilMs);
     if (untilMs === undefined) return { unconfirmed: true };
     // The time is from the leader's clock.
-    const ageMs = Math.ceil(this.clock.logTimeMs() + clockToleranceMs - untilMs);
+    const ageMs = Math.ceil(this.clock.logTimeMs() + clockToleranceMs - this.completeUntilMs(untilMs));
     const limitMs =
       intervalMs === undefined
         ? overdueAtMs(schedule, takenAtMs) + clockToleranceMs - completeUntilMs

@@ -48,6 +48,8 @@ export type ExactPoint = Readonly<Static<typeof ExactPointShape>>;
 export interface Trial {
   readonly point: ExactPoint;
   readonly time: string;
+  /** Set if the point is a standby's state: it has all writes of the source up to this time. */
+  readonly standbyUntilMs?: number;
   readonly warnings: readonly string[];
 }
 
@@ -160,22 +162,28 @@ export async function tryRecovery(
   progress: ReportProgress,
 ): Promise<Trial> {
   const recorded = await newestHashIn(store, plan);
-  const { result, backup, warnings } = await restoreWithFallback(store, plan, async (tried) => {
-    const path = join(folder, `${tried.backup.name}.state`);
-    try {
-      await trialRestore(store, tried, recorded, path, progress);
-      const summary = summaryOf(path, store);
-      renameSync(path, trialPathOf(folder, summary));
-      return { ...summary, replaysLog: tried.segments.length > 0 };
-    } finally {
-      for (const suffix of ["", "-wal", "-shm"]) rmSync(path + suffix, { force: true });
-    }
-  });
+  const { result, backup, warnings, standbyUntilMs } = await restoreWithFallback(
+    store,
+    plan,
+    async (tried) => {
+      const path = join(folder, `${tried.backup.name}.state`);
+      try {
+        await trialRestore(store, tried, recorded, path, progress);
+        const summary = summaryOf(path, store);
+        renameSync(path, trialPathOf(folder, summary));
+        return { ...summary, replaysLog: tried.segments.length > 0 };
+      } finally {
+        for (const suffix of ["", "-wal", "-shm"]) rmSync(path + suffix, { force: true });
+      }
+    },
+  );
   const { lastWriteMs, ...reached } = result;
   const end = endOf(plan);
   // A named revision can be in the middle of a segment.
   const time = reached.revision < end.revision && lastWriteMs !== null ? timeText(lastWriteMs) : end.time;
-  return { point: { backup: backup.name, ...reached }, time, warnings };
+  const point = { backup: backup.name, ...reached };
+  if (standbyUntilMs === undefined) return { point, time, warnings };
+  return { point, time, warnings, standbyUntilMs };
 }
 
 export function trialPathOf(folder: string, { digest }: Pick<ExactPoint, "digest">): string {
@@ -202,7 +210,8 @@ export async function buildExactPoint(
       planUntilIndex(backup, point.replaysLog ? await catalog.segments(backup.series) : [], point.index);
     const doubtOf = ({ segments }: RestorePlan) =>
       (segments.at(-1)?.lastIndex ?? backup.appliedIndex) < point.index ? "the log ends early" : undefined;
-    await buildDatabase(store, await askAgain(store, "log", list, { doubtOf }), path, progress);
+    const plan = await askAgain(store, "log", list, { doubtOf });
+    await buildDatabase(store, { ...plan, untilRevision: point.revision }, path, progress);
   }
   const { revision, digest } = summaryOf(path, store);
   if (digest === point.digest) return;

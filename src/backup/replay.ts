@@ -21,6 +21,7 @@ import { RepeatedDeletion } from "./omitted-records";
 import type { RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
 import type { Store } from "../destination/store";
+import { requireSourceState } from "./standby";
 
 export interface Reached {
   readonly revision: number;
@@ -119,11 +120,13 @@ export async function replayOnto(
   const state = StateMachine.open(database);
   observe(state);
   if (plan.segments.length > 0) await new LogReplay(state, store, plan, observe, repeats).run(progress);
+  requireSourceState(state, plan, store.destination);
+  plan.onReplayed?.(state.standby.active?.confirmed?.untilMs);
   const { revision = state.revision } = plan.point;
   if (state.revision === revision) return state;
   const reason =
     state.revision > revision
-      ? "a migration imported this revision in one batch with later revisions; the next restorable " +
+      ? "a migration or a standby skipped this revision, or imported it in one batch with later revisions; the next restorable " +
         `revision is ${state.revision}`
       : `the archived log ends at revision ${state.revision}`;
   throw new BackupError(

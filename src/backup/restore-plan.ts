@@ -24,8 +24,12 @@ export interface RestorePlan {
   readonly point: RestorePoint;
   /** Set if the log is replayed to rebuild a damaged backup: that backup's last entry. */
   readonly untilIndex?: LogIndex;
+  /** The revision after that entry. It matters for a standby, whose entries have many revisions. */
+  readonly untilRevision?: Revision;
   /** The errors of newer backups that cannot be used, and which this plan replaces. */
   readonly skipped?: readonly string[];
+  /** Called after the replay. For a standby's state, it gets the time up to which that has all writes of the source. */
+  readonly onReplayed?: (standbyUntilMs: number | undefined) => void;
 }
 
 /** A stretch of history without a gap. Every revision and point in time in it can be restored. */

@@ -92,7 +92,11 @@ export class Runner {
       this.#queueOf(work).waiting === 0 && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
     return {
       nowMs,
-      canStart: { backup: canStart("backup"), archive: canStart("archive"), check: canStart("check") },
+      canStart: {
+        backup: canStart("backup") && !this.leader.state.standby.lacksCopy,
+        archive: canStart("archive"),
+        check: canStart("check"),
+      },
       needsBackup: progress === undefined || this.#needsBackup(progress),
       hasBackup: progress?.newest !== undefined,
       isUploading: this.running !== undefined,

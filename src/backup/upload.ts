@@ -34,6 +34,7 @@ export async function uploadBackup(
   const recipientChanges = leader.recipientChanges();
   const { replacedRecipients = [] } = storedSchedule(leader.state.namedRecords) ?? {};
   const databaseBytes = databaseBytesOf(leader.state);
+  const standby = leader.state.standby.active?.confirmed;
   const snapshot = await leader.pin();
   // The clock is read after the snapshot has begun, so the snapshot contains no write later than this time.
   const takenAtMs = leader.wallMs();
@@ -83,6 +84,8 @@ export async function uploadBackup(
     ...run,
     cluster: leader.cluster,
     takenAtMs,
+    // A standby that was promoted meanwhile must not be restored as one.
+    ...(standby && leader.state.standby.active && { standbyUntilMs: standby.untilMs }),
     tookMs: Math.round(leader.monotonicMs() - startedAtMs),
     revision,
     appliedIndex,

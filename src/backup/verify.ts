@@ -55,17 +55,17 @@ export async function verifyPlan(
     if (hasEncryptedFiles(plan) && (store.identities ?? []).length === 0)
       return await verifyChecksums(store, plan, progress);
     const recorded = await newestHashIn(store, plan);
-    const { result, backup, warnings } = await restoreWithFallback(store, plan, (tried) =>
+    const { result, backup, bypassed, standbyUntilMs } = await restoreWithFallback(store, plan, (tried) =>
       trialRestore(store, tried, recorded, join(folder, `${tried.backup.name}.state`), progress),
     );
     return {
       destination,
       verification: "restore",
-      sound: warnings.length === 0,
-      ...(warnings.length > 0 && { problem: warnings.join("; ") }),
+      sound: bypassed.length === 0,
+      ...(bypassed.length > 0 && { problem: bypassed.join("; ") }),
       series: backup.series,
       backup: backup.name,
-      time: endOf(plan).time,
+      time: standbyUntilMs === undefined ? endOf(plan).time : new Date(standbyUntilMs).toISOString(),
       ...result,
     };
   } catch (error) {

@@ -200,6 +200,20 @@ export const refusals = {
     "keelson: a client or another keelson migrate process has modified this cluster during the migration",
   ),
   badMove: invalidArgument("keelson: the migration data is invalid"),
+  /** The next five errors exist only in Keelson. They concern standby clusters; see `migration/standby/README.md`. */
+  standby: failedPrecondition("keelson: this cluster is a read-only standby, and its data may be stale"),
+  standbyCopying: unavailable(
+    "keelson: this standby does not have a complete copy of its source; run keelson status for details",
+  ),
+  standbyUsers: failedPrecondition(
+    "keelson: this standby copies its users and roles from its source; change them there",
+  ),
+  standbyPasswords: unavailable(
+    "keelson: password logins are suspended until this standby has copied its source's passwords; use a certificate or retry later",
+  ),
+  standbyUnprotected: failedPrecondition(
+    "keelson: the source of this standby requires credentials, so only loopback clients are served; use --secure, enable authentication, or require client certificates on all listeners",
+  ),
   authRequired: failedPrecondition(
     "keelson: authentication cannot be disabled, because the member runs with --secure",
   ),

@@ -114,6 +114,11 @@ export const allowanceEndLevel = 7;
 /** A member repeats its checks on request, before another is reported safe to stop (`service/status/stop-check.ts`). */
 export const stopRecheckLevel = 7;
 
+// Level 8 (release 0.7.0)
+
+/** The cluster can be a standby of another cluster (`state/standby/`). */
+export const standbyLevel = 8;
+
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.
  * The number alone makes older releases refuse the database: 0.1.0 does not read the feature level, and would serve all keys
@@ -122,7 +127,7 @@ export const stopRecheckLevel = 7;
 export const guardedFormat = 3;
 
 /** The newest level that this build knows. */
-export const newestLevel = 7;
+export const newestLevel = 8;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.

@@ -113,6 +113,7 @@ const commonFlags = {
     "restore-from",
     "restore-identity-file",
     "prevent-empty-start",
+    "standby-of",
   ],
   Monitoring: ["listen-metrics-urls", "log-level"],
 } satisfies Record<string, (FlagName | "check")[]>;

@@ -28,6 +28,7 @@ import { checkSecureFlags } from "./secure-flags";
 import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings } from "./settings";
 import { managedDataDirectory, nameOfHost, noteIn, storedMember } from "./stored-member";
 import { readTls } from "./tls-settings";
+import { readStandbySettings } from "./standby-settings";
 
 /** Returns a warning when the flag has no effect. Throws when the setting asks for a missing feature. */
 function missingFeature(name: FlagName, setting: Setting): string[] {
@@ -224,6 +225,7 @@ export function buildOptions(
     quotaCompactionKeepMs:
       values["quota-compaction-keep"] === "off" ? undefined : values["quota-compaction-keep"],
     ...readBackupSettings(values, environment, refuse, warnings),
+    standby: readStandbySettings(values, refuse, warnings),
     txnOpsMax: values["max-txn-ops"],
     requestBytesMax: values["max-request-bytes"],
     backendBatchIntervalMs: values["backend-batch-interval"],

@@ -22,6 +22,7 @@ export const flagGroups = {
   clustering: "Clustering",
   security: "Security",
   backups: "Backups",
+  standby: "Standby cluster",
   monitoring: "Monitoring and logging",
 } as const;
 export type FlagGroup = keyof typeof flagGroups;
@@ -259,6 +260,7 @@ const durationOrOff: FlagType<number | "off"> = {
 };
 
 const backups = implemented("backups");
+const standby = implemented("standby");
 const member = implemented("member");
 const memberIgnored = ignored("member");
 const clustering = implemented("clustering");
@@ -930,6 +932,20 @@ const flags = {
     "auto",
     "whether to use path-style or virtual-hosted-style S3 URLs",
   ),
+  "standby-of": standby(
+    text,
+    "",
+    "run as a read-only copy of the etcd or Keelson cluster at these comma-separated client endpoints",
+  ),
+  "standby-cacert": standby(secret("public-file", text), "", "CA certificate used to verify the source"),
+  "standby-cert": standby(secret("public-file", text), "", "client certificate for the source"),
+  "standby-key": standby(secret("file", text), "", "private key of --standby-cert"),
+  "standby-user": standby(secret("login", text), "", "user with the root role on the source"),
+  "standby-password-file": standby(
+    secret("password-file", text),
+    "",
+    "file containing the password of --standby-user",
+  ),
 } satisfies Record<string, Flag<unknown>>;
 
 export type FlagName = keyof typeof flags;
@@ -960,7 +976,8 @@ export function isBootstrapFlag(name: FlagName): boolean {
   return bootstrapFlags.test(name);
 }
 
-const ownFlagFamilies = /^(?:admin|apply|audit|backup|cluster|encryption|join|rest|restore|s3)(?:-|$)/;
+const ownFlagFamilies =
+  /^(?:admin|apply|audit|backup|cluster|encryption|join|rest|restore|s3|standby)(?:-|$)/;
 const otherOwnFlags: ReadonlySet<FlagName> = new Set<FlagName>([
   "cacert",
   "cert",

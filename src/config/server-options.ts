@@ -7,6 +7,7 @@ import type { ClientTls } from "../client/tls";
 import type { BackupSchedule, RestoreSource, S3Settings } from "../destination/options";
 import { isLoopbackHost, isUnspecifiedHost } from "../base/net/loopback";
 import type { MasterKeySources } from "../base/crypto/master-key-source";
+import type { StandbySettings } from "./standby-settings";
 
 /** An address where a listener binds, or that a member advertises, already parsed. */
 export interface Endpoint {
@@ -164,6 +165,7 @@ export interface ServerOptions {
   /** The destinations whose backups keep an empty cluster from forming. */
   readonly preventEmptyStart: readonly string[];
   readonly s3: S3Settings;
+  readonly standby?: StandbySettings | undefined;
   /** When the database nears its quota, history older than this is compacted. Undefined turns that off. */
   readonly quotaCompactionKeepMs: number | undefined;
   readonly compression: boolean;

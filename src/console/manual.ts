@@ -30,6 +30,7 @@ import restText from "../../web/docs/rest.md" with { type: "text" };
 import restoreText from "../../web/docs/restore.md" with { type: "text" };
 import safeguardsText from "../../web/docs/safeguards.md" with { type: "text" };
 import spaceText from "../../web/docs/space.md" with { type: "text" };
+import standbyText from "../../web/docs/standby.md" with { type: "text" };
 import statesText from "../../web/docs/states.md" with { type: "text" };
 import tlsText from "../../web/docs/tls.md" with { type: "text" };
 import troubleshootingText from "../../web/docs/troubleshooting.md" with { type: "text" };
@@ -96,6 +97,12 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       summary: "Migrate from a running or stopped etcd cluster, and migrate back.",
       keywords: "migration, migrate, cutover, runbook",
       formerNames: ["moving", "runbooks"],
+    },
+    {
+      name: "standby",
+      text: markdown(standbyText),
+      summary: "Try Keelson beside etcd, or keep a read-only copy in another region, and promote it.",
+      keywords: "standby, replica, failover, promote, mirror, multi-region",
     },
   ],
   Developing: [

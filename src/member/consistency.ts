@@ -50,7 +50,14 @@ interface ConsistencyHost extends FromMember<
 > {
   readonly state: Pick<
     StateMachine,
-    "cluster" | "appliedIndex" | "compactedRevision" | "featureLevel" | "keys" | "resetIndex" | "revision"
+    | "standby"
+    | "cluster"
+    | "appliedIndex"
+    | "compactedRevision"
+    | "featureLevel"
+    | "keys"
+    | "resetIndex"
+    | "revision"
   >;
   /** Lets other work run. Resolves after pending I/O has been handled. */
   yield(): Promise<void>;
@@ -171,10 +178,11 @@ export class Consistency {
 
   /**
    * Throws if this member's data is known to differ from that of the others. etcd is less strict: its
-   * members still serve such data.
+   * members still serve such data. Also throws on a standby that has no complete copy.
    */
-  refuseWhenDamaged(): void {
+  requireReadable(): void {
     if (this.damaged) throw refuse("corrupt");
+    if (this.parts.member.state.standby.lacksCopy) throw refuse("standbyCopying");
   }
 
   /**

@@ -58,6 +58,8 @@ export interface MemberOptions {
   readonly quotaBytes: number;
   /** When the database nears its quota, history older than this is compacted. If unset, no such compaction runs. */
   readonly quotaCompactionKeepMs?: number | undefined;
+  /** Whether `--standby-of` is set. */
+  readonly hasStandbySource?: boolean;
   readonly autoCompaction: AutoCompaction | undefined;
   readonly compactionBatchRows: number;
   readonly compactionPauseMs: number;

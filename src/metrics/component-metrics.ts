@@ -23,6 +23,12 @@ export const componentMetrics = {
     "state",
   ),
   keelson_read_only: gauge("Whether writes are being rejected (1), by reason.", "reason"),
+  keelson_standby_complete_timestamp_seconds: gauge(
+    "Unix time up to which this member of a standby has all writes of the source. 0 before the first copy.",
+  ),
+  keelson_standby_compared_timestamp_seconds: gauge(
+    "Unix time at which a standby's keys were last compared with the source's. 0 before the first comparison.",
+  ),
   keelson_write_stall_seconds: gauge("Time for which writes have made no progress.", "cause"),
   keelson_cluster_voters: gauge("Number of voting members in the cluster."),
   keelson_cluster_reachable_voters: gauge(

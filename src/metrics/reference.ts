@@ -38,7 +38,7 @@ const etcdGroups: readonly Group[] = [
 const ownGroups: readonly Group[] = [
   [
     "Cluster",
-    /^keelson_(?:cluster_|(?:availability_)?condition|read_only|write_stall|leader_|peer_|data_comparisons|snapshots_|snapshot_(?:bytes|progress))/,
+    /^keelson_(?:cluster_|(?:availability_)?condition|read_only|standby_|write_stall|leader_|peer_|data_comparisons|snapshots_|snapshot_(?:bytes|progress))/,
   ],
   ["Clients", /^keelson_(?:client|http|request|response|waiting|watch|certificate)_/],
   ["Storage", /^keelson_(?:wal|apply|database|scrub|key_index|disk|quota_(?:compactions|freed|alarms))_/],

@@ -104,6 +104,7 @@ export function sampleMember(metrics: Metrics, member: Host): void {
   exportValue(catalogue, "keelson_quota_alarms_disarmed_total", () => member.healer.done.disarmed);
   exportValue(catalogue, "keelson_database_deferred_rows", () => member.state.conversion.deferredRows);
   sampleWritability(metrics, member);
+  sampleStandby(metrics, member);
   sampleVoters(metrics, member);
   sampleStorage(metrics, member);
   let eventsSeen = 0;
@@ -159,7 +160,8 @@ function sampleWritability({ catalogue }: Metrics, member: Host): void {
     return Object.entries({
       corrupt: corrupt.some(({ memberID }) => memberID !== freezeMemberId),
       frozen: corrupt.some(({ memberID }) => memberID === freezeMemberId),
-      migration: member.state.migration.isRunning,
+      migration: member.state.migration.isRunning && member.state.standby.active === undefined,
+      standby: member.state.standby.active !== undefined,
       nospace: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
     }).map(([reason, holds]) => ({ labels: { reason }, value: Number(holds) }));
   });
@@ -170,6 +172,16 @@ function sampleWritability({ catalogue }: Metrics, member: Host): void {
       value: stall?.cause === cause ? stall.seconds : 0,
     }));
   });
+}
+
+function sampleStandby({ catalogue }: Metrics, { state }: Host): void {
+  const sampleOf = (atMs = 0) => (state.standby.active ? [{ labels: {}, value: atMs / 1_000 }] : []);
+  exportSamples(catalogue, "keelson_standby_complete_timestamp_seconds", () =>
+    sampleOf(state.standby.active?.confirmed?.untilMs),
+  );
+  exportSamples(catalogue, "keelson_standby_compared_timestamp_seconds", () =>
+    sampleOf(state.standby.active?.compared?.atMs),
+  );
 }
 
 function sampleVoters({ catalogue }: Metrics, member: Host): void {

@@ -139,7 +139,8 @@ function lossOnTarget(earlier: EarlierFacts, access: AccessFacts | undefined): L
 /** A differing user or role is lost only if this run replaces it, and a client of the target may have changed it. */
 function accessLostOnTarget(earlier: EarlierFacts, access: AccessFacts | undefined): string[] {
   const replacesUsers = access !== undefined && !access.isSourceUnguarded;
-  const isAsMigrated = earlier.authRevisions.includes(earlier.authRevision);
+  const isAsMigrated =
+    earlier.authRevisions === "any" || earlier.authRevisions.includes(earlier.authRevision);
   return replacesUsers && !isAsMigrated ? accessChanges(targetAuthOf(access), access.source) : [];
 }
 

@@ -79,7 +79,7 @@ async function gatherFacts(
 /** The result has no `auth` if the target keeps its own users. */
 async function readSource(
   source: Store,
-  { earlier, takesRecords }: TargetChoice,
+  { earlier, takesRecords, isStandby }: TargetChoice,
   options: CheckOptions,
 ): Promise<{ readonly snapshot?: SourceSnapshot; readonly auth?: AuthContents }> {
   const hasAccounts = earlier?.hasSourceUsers || !(await hasSameAuth(source, undefined));
@@ -88,7 +88,7 @@ async function readSource(
     return { snapshot, auth: snapshot.auth() };
   }
   // Only a download shows whether --work-dir is large enough, because Keelson's snapshot is larger than its database.
-  return takesRecords ? { snapshot: await options.sourceSnapshot() } : {};
+  return takesRecords && !isStandby ? { snapshot: await options.sourceSnapshot() } : {};
 }
 
 async function earlierFacts(store: Store, { earlier }: TargetChoice): Promise<EarlierFacts | undefined> {

@@ -6,10 +6,13 @@ import { plural } from "../base/text/format";
 import { rootName } from "../state/auth/auth-table";
 import { EtcdTarget } from "./etcd-target";
 import { hadSameKeys, revisionBeforeExpiry } from "./expired-copy";
-import { type BatchLimits, KeelsonTarget } from "./keelson-target";
+import type { BatchLimits } from "./importer";
+import { KeelsonTarget } from "./keelson-target";
 import { isCopyOf, lostKeys, lostLeases } from "./losses";
 import { unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
+import { StandbyTarget, standbyRecordIn } from "./standby/cut-over";
+import { standbySourceId } from "../state/standby/record";
 import { ignoring, type Store } from "./store";
 import { changedAfterChecks, type Display, type Target } from "./target";
 import {
@@ -34,6 +37,7 @@ export interface TargetChoice {
   readonly resets: boolean;
   /** True if the target imports the records of a snapshot, to which its request limit does not apply. */
   readonly takesRecords?: boolean;
+  readonly isStandby?: boolean;
   readonly earlier?: EarlierRun | undefined;
   /** For the report. */
   readonly summary: string;
@@ -48,6 +52,8 @@ interface TargetOptions {
   readonly save?: SaveTarget | undefined;
   readonly display: Display;
   readonly limits?: BatchLimits;
+  /** Identifies this run to a standby. Random by default. */
+  readonly run?: string;
 }
 
 export async function chooseTarget(
@@ -65,6 +71,7 @@ export async function chooseTarget(
   return {
     summary,
     resets: plan.kind === "reset",
+    isStandby: plan.kind === "standby",
     takesRecords: plan.kind !== "write",
     earlier: earlier && { ...earlier, lostData: () => lostData(source, store, facts, plan, earlier) },
     open,
@@ -88,6 +95,7 @@ async function gatherFacts(source: Store, store: Store, options: TargetOptions):
     mayOverwrite: options.overwrites === true,
     mayReset: options.save !== undefined,
     keelson,
+    standby: keelson?.source === standbySourceId ? standbyRecordIn(keelson) : undefined,
     revision: keelson === undefined ? await store.revision() : Number(keelson.revision),
     marks: await store.marks(),
     leases: isImporting(keelson) ? new Set() : await store.leaseIds(),
@@ -147,7 +155,7 @@ async function openTarget(
   store: Store,
   facts: TargetFacts,
   plan: TargetPlan,
-  { save, display, limits }: TargetOptions,
+  { save, display, limits, run }: TargetOptions,
 ): Promise<Target> {
   const { sourceId, revision, keelson } = facts;
   switch (plan.kind) {
@@ -159,6 +167,14 @@ async function openTarget(
         { revision: BigInt(revision), step: keelson.step },
         display,
         limits,
+      );
+    case "standby":
+      return new StandbyTarget(
+        store,
+        { revision: BigInt(revision), step: keelson!.step },
+        display,
+        limits,
+        run,
       );
     case "write":
       return new EtcdTarget(store, source, sourceId, plan.commonRevision, display).open(revision);
@@ -191,7 +207,7 @@ async function clusterIdOf(side: Store): Promise<ClusterId> {
  */
 async function isSame(source: Store, store: Store): Promise<boolean> {
   const ID = BigInt(randomInt(2 ** 40, 2 ** 48));
-  const granted = await store.call("leaseGrant", { ID, TTL: 60n }).catch(ignoring("movingIn"));
+  const granted = await store.call("leaseGrant", { ID, TTL: 60n }).catch(ignoring("movingIn", "standby"));
   if (granted === undefined) return Boolean((await source.callIfKnown("moveIn", {}))?.source);
   const isThere = (await source.leaseIds()).has(ID);
   await store.call("leaseRevoke", { ID });

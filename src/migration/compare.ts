@@ -137,15 +137,15 @@ export class Comparer {
     const { source, store, target } = this;
     const proof = this.#proof;
     if (proof === undefined) return;
-    const [{ revision }, ownRevision] = [target, await store.revision()];
+    const [{ revision }, ownRevision] = [target, await this.#ownRevision()];
     if (revision === proof.revision && ownRevision === proof.ownRevision) return;
     this.forget();
-    const isExact = proof.comparison === "hashkv";
+    const isExact = proof.comparison === "hashkv" || this.#isStandby;
     if (isExact && !(target.isExact && ownRevision === revision)) return;
     const ownHash = (client: Member) => hashOfChanges(store, client, proof.ownRevision, ownRevision, isExact);
     const [wanted, ...hashes] = await Promise.all([
       hashOfChanges(source, source.client, proof.revision, revision, isExact),
-      ...(isExact
+      ...(proof.members.length > 0
         ? proof.members.map((endpoint) => this.#askMember(endpoint, ownHash))
         : [ownHash(store.client)]),
     ]);
@@ -169,7 +169,7 @@ export class Comparer {
     if (proof.hash !== undefined && (byKeys || proof.compactedRevision === compactedRevision))
       return proof.hash;
     const hashAt = async (side: Store, revision: Revision) => {
-      if (byKeys) return hashOfKeys(side, revision, false);
+      if (byKeys) return hashOfKeys(side, revision, this.#isStandby);
       // An etcd member applies no writes while it hashes, and the target is in use by now.
       if (side === store && (await store.callIfKnown("moveIn", {})) === undefined) return undefined;
       const answer = await hashKvAt(side, revision);
@@ -202,11 +202,21 @@ export class Comparer {
     return hash;
   }
 
+  /** A standby is compacted on its own schedule, so its HashKV differs. Its keys are compared with their revisions. */
+  get #isStandby(): boolean {
+    return this.target.standby !== undefined;
+  }
+
+  /** A standby may have advanced past the revision that is being compared. */
+  async #ownRevision(): Promise<Revision> {
+    return this.#isStandby ? this.target.revision : this.store.revision();
+  }
+
   async #compareAll(): Promise<Proof | undefined> {
     const { source, target, display } = this;
     const { revision } = target;
     this.#unreachable.clear();
-    if (target.isExact) {
+    if (target.isExact && !this.#isStandby) {
       display.say(`comparing hashkv at revision ${revision}`);
       const wanted = await hashKvAt(source, revision);
       if (wanted === undefined) return undefined;
@@ -241,13 +251,13 @@ export class Comparer {
 
   async #compareKeys(revision: Revision): Promise<Proof> {
     const { source, store, display } = this;
-    const [total, ownRevision] = [await store.count(), await store.revision()];
+    const [total, ownRevision] = [await store.count(), await this.#ownRevision()];
     const [hash, own] = await display.during(
       `comparing keys, values and leases at revision ${revision}`,
       (progress) =>
         Promise.all([
-          hashOfKeys(source, revision, false),
-          hashOfKeys(store, ownRevision, false, (done) => progress(done, total)),
+          hashOfKeys(source, revision, this.#isStandby),
+          hashOfKeys(store, ownRevision, this.#isStandby, (done) => progress(done, total)),
         ]),
       "keys",
     );

@@ -13,7 +13,8 @@ export type Changes = readonly KeyValue[];
 export class FellBehind extends Error {
   override readonly name = "FellBehind";
 
-  constructor() {
+  /** `skippedAfter` is set if the watch has skipped revisions after this one, without reporting a compaction. */
+  constructor(readonly skippedAfter?: Revision) {
     super(
       "--from: the source compacts its history faster than the target can catch up; increase its retention during the migration",
     );
@@ -35,10 +36,11 @@ export class Follower {
   #arrived = () => {};
   #taken = () => {};
 
-  constructor(source: Store, after: Revision) {
+  constructor(source: Store, after: Revision, { reconnects = true } = {}) {
     this.#source = source;
     this.#received = after;
-    this.#run().catch((error: unknown) => {
+    const signal = AbortSignal.any([source.signal, this.#ended.signal]);
+    (reconnects ? this.#run(signal) : this.#runOnce(signal)).catch((error: unknown) => {
       this.#failure = error instanceof FellBehind ? error : source.failure(error);
       this.#arrived();
     });
@@ -57,14 +59,22 @@ export class Follower {
       await promise;
       cancel();
     }
-    if (this.#failure !== undefined) throw this.#failure;
+    // If the source is lost, the queue has its last writes.
+    if (this.#queue.length === 0) this.throwIfEnded();
     this.#queuedBytes = 0;
     this.#taken();
     return this.#queue.splice(0);
   }
 
-  async #run(): Promise<void> {
-    const signal = AbortSignal.any([this.#source.signal, this.#ended.signal]);
+  throwIfEnded(): void {
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  async #runOnce(signal: AbortSignal): Promise<void> {
+    throw new Error(`the source canceled the watch: ${await this.#watch(signal)}`);
+  }
+
+  async #run(signal: AbortSignal): Promise<void> {
     for (let refusals = 0; ; await sleep(this.#source.clock, retryMs, signal)) {
       // This call waits until the source is reachable, and renews an expired token.
       await this.#source.revision();
@@ -92,7 +102,7 @@ export class Follower {
       )) {
         // Revisions must be consecutive. A gap occurs when an older etcd omits a delete at the compacted
         // revision.
-        if (revision !== this.#received + 1) throw new FellBehind();
+        if (revision !== this.#received + 1) throw new FellBehind(this.#received);
         this.#received = revision;
         this.#queue.push(changes);
         for (const { key, value } of changes)

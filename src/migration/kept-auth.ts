@@ -20,7 +20,7 @@ export function withAuthOf(target: AuthContents | undefined, source: AuthContent
   };
 }
 
-function entriesOf({ enabled, users, roles }: AuthContents): Map<string, string> {
+export function entriesOf({ enabled, users, roles }: AuthContents): Map<string, string> {
   const entries = new Map([["the authentication setting", String(enabled)]]);
   for (const user of users)
     entries.set(

@@ -18,10 +18,10 @@ import {
 } from "./cut-over-rules";
 import { FellBehind, Follower } from "./follower";
 import { LeaseCopier } from "./lease-copier";
-import { timeout } from "./ports";
+import { sleep, timeout } from "./ports";
 import { compactionAfter } from "./source";
 import { answerOf, callTimeoutMs, CorruptCluster, type Store } from "./store";
-import { type SourceSnapshot, Superseded, type Target } from "./target";
+import { type SourceSnapshot, type StandbyControl, Superseded, type Target } from "./target";
 
 export interface LiveMigrationOptions extends AuthOptions {
   readonly freezesSource: boolean;
@@ -86,7 +86,9 @@ export class LiveMigration {
     this.#hasWeakFreeze = await source.hasWeakFreeze();
     let isFinishing = false;
     try {
-      const comparedBy = await this.#copyAndFollow();
+      const comparedBy = await (target.standby
+        ? this.#cutOverStandby(target.standby)
+        : this.#copyAndFollow());
       const keys = await store.count();
       isFinishing = true;
       await target.finish();
@@ -111,6 +113,7 @@ export class LiveMigration {
       // reports that.
       await this.#unfreeze().catch(() => {});
     }
+    await this.target.standby?.resume();
     return superseded ?? new Error(messageOf(cause) + this.#adviceAfter(cause), { cause });
   }
 
@@ -162,16 +165,40 @@ export class LiveMigration {
     for (;;) {
       try {
         await this.#copy();
-        for (;;) {
-          const comparison = await this.#follow();
-          if (comparison !== undefined) return comparison;
-        }
+        return await this.#followToEnd();
       } catch (error) {
         if (!(error instanceof FellBehind) && !wasRefused(answerOf(error), "compacted")) throw error;
         if (++this.#copies === copiesMax) throw new FellBehind();
         this.options.display.say("the source has compacted revisions that were not copied yet; catching up");
       }
     }
+  }
+
+  async #followToEnd(): Promise<Comparison> {
+    for (;;) {
+      const comparison = await this.#follow();
+      if (comparison !== undefined) return comparison;
+    }
+  }
+
+  /** The standby's leader keeps following until the operator asks for the cut-over. Only the leader closes a gap. */
+  async #cutOverStandby(standby: StandbyControl): Promise<Comparison> {
+    const { source, options } = this;
+    const compare = async (): Promise<void> => {
+      await standby.refresh();
+      if ((await this.#comparer.compare()) === undefined)
+        throw new Error("--to: the standby is too far behind the source to be compared; see keelson status");
+      this.#upkeep = { atMs: this.#nowMs(), revision: this.target.revision };
+    };
+    await compare();
+    options.following();
+    this.#hasCaughtUp = true;
+    while (!options.isToldToCutOver()) {
+      await sleep(source.clock, pollMs, source.signal);
+      if (this.#nowMs() >= this.#upkeep.atMs + upkeepIntervalMs) await compare();
+    }
+    await standby.takeOver();
+    return this.#followToEnd();
   }
 
   async #copy(): Promise<void> {

@@ -63,7 +63,7 @@ export async function reportOn(
     logins: logins(from, to),
     rootPassword: rootPassword(from, to),
     setupFile:
-      hasSetupFile && from.hasAccounts
+      hasSetupFile && from.hasAccounts && !choice.isStandby
         ? "the users and roles from the target's --apply-file are replaced too; to get them back, run keelson apply with that file after the cut-over"
         : undefined,
     backups: backupDestinations

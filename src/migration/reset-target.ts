@@ -2,7 +2,8 @@
 import { messageOf } from "../base/errors";
 import type { ClusterId, Revision } from "../base/ids";
 import { resetSourceId } from "../state/migration";
-import { type BatchLimits, KeelsonTarget } from "./keelson-target";
+import type { BatchLimits } from "./importer";
+import { KeelsonTarget } from "./keelson-target";
 import { timeout } from "./ports";
 import { callTimeoutMs, type Store } from "./store";
 import type { Display } from "./target";

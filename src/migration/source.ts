@@ -6,6 +6,7 @@ import { workFileIn } from "../base/files/work-folder";
 import type { LeaseId, Revision } from "../base/ids";
 import { wasRefused } from "../client/grpc-client";
 import type { AuthContents } from "../state/auth/auth-table";
+import { endedLeaseTtlSeconds } from "../state/migration";
 import { FileEncoder } from "../storage/encryption/sealed-file";
 import { EtcdDatabase } from "../storage/etcd-files/database";
 import { checkDigest, type Progress } from "../storage/snapshot-file";
@@ -24,18 +25,12 @@ import {
 /** TTLs in seconds. */
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 
-/**
- * The TTL that a lease gets on the target if it no longer exists on the source. The target must keep such a lease until
- * the migration has replayed the deletions of the lease's keys.
- */
-const endedTtlSeconds = 60n;
-const downloadsMax = 3;
-
 /** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may use encryption at rest. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
   progress: Progress,
+  downloadsMax = 3,
 ): Promise<EtcdDatabase> {
   using file = workFileIn(workDirectory, "snapshot");
   const { path } = file;
@@ -116,7 +111,7 @@ export async function ttlsOf(
   const ttls = new Map<LeaseId, bigint>();
   await inParallel(ids, 64, async (ID) => {
     const { grantedTTL, keys } = await source.call("leaseTimeToLive", { ID, keys: attached !== undefined });
-    ttls.set(ID, grantedTTL || endedTtlSeconds);
+    ttls.set(ID, grantedTTL || BigInt(endedLeaseTtlSeconds));
     if (keys[0] !== undefined) attached?.(keys[0], ID);
   });
   return ttls;

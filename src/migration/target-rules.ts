@@ -12,6 +12,7 @@ import { assert } from "../base/assert";
 import { type ClusterId, hexId, type LeaseId, type Revision } from "../base/ids";
 import { plural } from "../base/text/format";
 import { resetSourceId } from "../state/migration";
+import { lacksCopy, type StandbyRecord } from "../state/standby/record";
 import { markedValues, markId, unfinishedMarkOf } from "./marks";
 
 /** The revision of a cluster to which no key was ever written. */
@@ -54,6 +55,8 @@ export interface TargetFacts extends Partial<CostlyFacts> {
   readonly revision: Revision;
   /** Undefined if the target is etcd. */
   readonly keelson: ImportStatus | undefined;
+  /** Set if the target is a standby. */
+  readonly standby?: StandbyRecord | undefined;
   /** The target's leases, among them the one that marks an unfinished migration. They are not read during an import. */
   readonly leases: ReadonlySet<LeaseId>;
   /** Marker leases. A migration through etcd's API encodes its progress in their ids (`marks.ts`). */
@@ -63,6 +66,8 @@ export interface TargetFacts extends Partial<CostlyFacts> {
 export type TargetPlan =
   /** The target imports the source's records after its own revision. */
   | { readonly kind: "import"; readonly summary: string }
+  /** The target is a standby of the source, and already has a copy. */
+  | { readonly kind: "standby"; readonly summary: string }
   /** The target is saved and emptied, and then imports the source's records. */
   | { readonly kind: "reset"; readonly summary: string; readonly keys: number }
   /** Through etcd's API, the revisions after `commonRevision` are replayed. Without one, the current keys are copied. */
@@ -94,6 +99,7 @@ export function clustersRefusal(facts: {
 
 /** The first rule that applies decides. */
 export function planTarget(facts: TargetFacts): TargetDecision {
+  if (facts.standby !== undefined) return cutOverStandby(facts.standby, facts);
   if (isImporting(facts.keelson)) return resumeImport(facts);
   if (facts.keys === undefined) return need("keys");
   const counted: CountedFacts = { ...facts, keys: facts.keys };
@@ -106,6 +112,25 @@ export function planTarget(facts: TargetFacts): TargetDecision {
     protectOwnData(counted) ??
     replaceKeys(counted)
   );
+}
+
+/** No flag replaces the data of a standby. Its keys are compared with the source's before the run changes anything. */
+function cutOverStandby(standby: StandbyRecord, { sourceId, revision }: TargetFacts): TargetPlan {
+  const fail = (reason: string): TargetPlan => ({ kind: "fail", refusal: `--to: ${reason}` });
+  if (lacksCopy(standby, revision))
+    return fail("the standby does not have a complete copy yet; see keelson status");
+  if (standby.source !== hexId(sourceId))
+    return fail(
+      `the target is a standby of cluster ${standby.source}, but --from is cluster ${hexId(sourceId)}`,
+    );
+  if (standby.divergence !== undefined)
+    return fail(
+      `the standby has stopped following, because ${standby.divergence}; to promote it as it is, use --release`,
+    );
+  return {
+    kind: "standby",
+    summary: `a standby of the source at revision ${revision}; it keeps its history`,
+  };
 }
 
 /**
@@ -247,7 +272,7 @@ export interface EarlierMigration {
   /** Changes with each write of keys to the target. */
   readonly position: string;
   /** If the target has one of these auth revisions, only the migration has changed its users and roles. */
-  readonly authRevisions: readonly number[];
+  readonly authRevisions: readonly number[] | "any";
   readonly isResumed: boolean;
   /** The interrupted migration has replaced the users and roles. */
   readonly hasSourceUsers: boolean;
@@ -256,6 +281,14 @@ export interface EarlierMigration {
 /** Returns undefined if this is the first migration into the target. */
 export function earlierMigrationOf(facts: TargetFacts): EarlierMigration | undefined {
   const { keelson, marks, sourceId, revision } = facts;
+  if (facts.standby !== undefined)
+    return {
+      text: "the target is a standby",
+      position: "",
+      authRevisions: "any",
+      isResumed: true,
+      hasSourceUsers: facts.standby.access?.hasUsers === true,
+    };
   const isResumed = isUnfinished(facts);
   const wasWrittenThroughApi = markedValues(marks, "source").length > 0;
   if (!isResumed && !hasImported(keelson) && !wasWrittenThroughApi) return undefined;

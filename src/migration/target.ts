@@ -16,7 +16,9 @@ export class Superseded extends Error {
 
 /** What a migration reads from a snapshot of the source. */
 export interface SourceSnapshot
-  extends Pick<EtcdDatabase, "compactedRevision" | "leases" | "auth" | "generations">, Disposable {
+  extends
+    Pick<EtcdDatabase, "compactedRevision" | "leases" | "auth" | "generations" | "restoredRevision">,
+    Disposable {
   readonly bolt: Pick<EtcdDatabase["bolt"], "bytes" | "readBytes">;
   rows(): Iterable<EtcdRow>;
 }
@@ -32,10 +34,21 @@ export interface Display {
   ): Promise<Result>;
 }
 
+/** Controls a target that is a standby, whose leader follows the source until the cut-over. */
+export interface StandbyControl {
+  /** Updates the target's `revision` while the leader follows. */
+  refresh(): Promise<void>;
+  /** Pauses the leader's engine, so that this run can write. */
+  takeOver(): Promise<unknown>;
+  /** Lets the leader follow again. Does not reject. */
+  resume(): Promise<void>;
+}
+
 export interface Target extends Disposable {
+  readonly standby?: StandbyControl;
   /** The last source revision that was applied to the target. */
   readonly revision: Revision;
-  /** True if the target preserves the source's revisions and history. Both clusters must then have the same HashKV. */
+  /** True if the target preserves the source's revisions and history. Except for a standby, it then has the same HashKV. */
   readonly isExact: boolean;
   /** Marks the target, so that a later run recognizes the unfinished migration. */
   begin(): Promise<void>;

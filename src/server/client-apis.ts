@@ -87,7 +87,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const { options, log, member, metrics, ports, ends } = parts;
   const audit = createAuditLog(parts);
   auditSteps(member.managed, audit);
-  const { auth, services, methods, health, access, logins } = createServices(
+  const { auth, services, methods, health, access, logins, standby } = createServices(
     member,
     options,
     ports,
@@ -102,10 +102,12 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   );
   void watchOldKeys(member, options);
   warnOfReusedNames(member, log);
+  await standby.begin(() => ends.progressed?.());
   if (access.isRequired)
     await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
   await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
+  void standby.run();
   const exposure = exposureOf(options, access.enabled, deploymentOf(parts.measures.settings));
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
 

@@ -8,6 +8,25 @@ import {
 } from "../config/server-options";
 import { type Deployment, tlsAdvice } from "../service/status/advice";
 
+const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
+const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
+  endpoints.find((endpoint) => !hasTls(endpoint) || tls?.needsClientCertificate !== true);
+
+/** A client listener that admits other machines without credentials, unless authentication is enabled. */
+export function openClientEndpointOf(options: ServerOptions): Endpoint | undefined {
+  const http = options.hasPasswordListeners ? [] : options.listenClientHttpEndpoints;
+  return unchecked(outside([...options.listenClientEndpoints, ...http]), options.clientTls);
+}
+
+/** A peer listener at which other machines can act as a member without credentials. */
+export function openPeerEndpointOf({
+  managed,
+  listenPeerEndpoints,
+  peerTls,
+}: ServerOptions): Endpoint | undefined {
+  return managed?.secretFile === undefined ? unchecked(outside(listenPeerEndpoints), peerTls) : undefined;
+}
+
 /**
  * Describes the risks and their fixes. Undefined if every listener is on loopback or has TLS and
  * authentication.
@@ -17,16 +36,12 @@ export function exposureOf(
   hasUsers: boolean,
   deployment: Deployment,
 ): { risk: string; fix: string } | undefined {
-  const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
-  const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
-    endpoints.find((endpoint) => !hasTls(endpoint) || tls?.needsClientCertificate !== true);
   const clients = outside([...options.listenClientEndpoints, ...options.listenClientHttpEndpoints]);
-  const withoutLogin = options.hasPasswordListeners ? outside(options.listenClientEndpoints) : clients;
-  const open = hasUsers ? undefined : unchecked(withoutLogin, options.clientTls);
+  const open = hasUsers ? undefined : openClientEndpointOf(options);
   const plain = clients.find((endpoint) => !hasTls(endpoint));
   const peers = outside(options.listenPeerEndpoints);
   const hasSecret = options.managed?.secretFile !== undefined;
-  const peer = hasSecret ? peers.find((endpoint) => !hasTls(endpoint)) : unchecked(peers, options.peerTls);
+  const peer = hasSecret ? peers.find((endpoint) => !hasTls(endpoint)) : openPeerEndpointOf(options);
   const risks: string[] = [];
   const fixes: string[] = [];
   if (open !== undefined) {

@@ -6,6 +6,7 @@ import { AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { confirmInSync } from "../service/status/in-sync";
 import type { HealthSource, Versions } from "../transport/http/monitoring/health-source";
 import { etcdClusterVersion, etcdLevel } from "../base/version";
+import { keepsUp, standbyStatusOf } from "../service/standby/status";
 
 /** The data for the health checks. Where etcd reads a key to check its health, Keelson reads the store's revision. */
 export function healthSource(member: Member): HealthSource {
@@ -19,7 +20,11 @@ export function healthSource(member: Member): HealthSource {
         type: AlarmType[alarm] ?? String(alarm),
         memberId: memberID,
       })),
-    isMigrationTarget: () => member.state.migration.isRunning,
+    isMigrationTarget: () => member.state.migration.isRunning && member.state.standby.active === undefined,
+    isStandbyBehind() {
+      const standby = standbyStatusOf(member);
+      return standby !== undefined && !keepsUp(standby);
+    },
     writeStall() {
       // The other stalls fail the linearizable read, or raise NOSPACE.
       const cause = member.health.stalls.current?.cause;

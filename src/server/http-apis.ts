@@ -32,7 +32,6 @@ import { SpaceService } from "../service/browse/space";
 import { WatcherService } from "../service/watch/watchers";
 import { Previews } from "../service/restore/previews";
 import { Restores } from "../service/restore/restores";
-import { StoredSnapshots } from "../service/snapshots/stored-snapshots";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
 import { createClientHttpServer } from "../transport/http/client-server";
@@ -98,7 +97,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
 export function createHttpApis(parts: HttpApiParts) {
   const { options, log, fatal, member, admission, services, logins, gateway } = parts;
   const { meter, activity, measures, adminToken } = parts;
-  const snapshots = new StoredSnapshots(member, () => systemClock.wallMs());
+  const { snapshots } = services;
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
   const checkIssuers = () => services.issuers.check();
@@ -139,7 +138,6 @@ export function createHttpApis(parts: HttpApiParts) {
     overview: new Overview(member, snapshots),
     stopCheck: new StopCheck(member),
     logs: new MemberLogs(member),
-    snapshots,
     backups,
     revocation: new RevocationService(member, backups, options),
     jobs,

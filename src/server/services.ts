@@ -25,6 +25,10 @@ import { ReflectionService } from "../service/rpc/reflection";
 import type { Audit } from "../api/audit";
 import { withAudit } from "../service/audit/audited-rpcs";
 import { watchBackendOf } from "../service/watch/watch-backend";
+import { systemClock } from "../base/system";
+import { StoredSnapshots } from "../service/snapshots/stored-snapshots";
+import { StandbyTakeover } from "../service/standby/takeover";
+import { createStandby } from "./standby/standby";
 
 /** Creates the services, and the method table that gRPC and the gateway use. */
 export function createServices(
@@ -61,7 +65,10 @@ export function createServices(
     discardLease: lease.discard.bind(lease),
   };
   const auth = new AuthService(member, access, options.bcryptCost);
+  const snapshots = new StoredSnapshots(member, () => systemClock.wallMs());
+  const standby = createStandby(member, options, log, snapshots);
   const services = {
+    snapshots,
     audit,
     issuers,
     kv,
@@ -76,7 +83,12 @@ export function createServices(
   const methods = bindMethods({
     ...services,
     auth,
-    move: new MigrationService(member, audit, requiresAuth),
+    move: new MigrationService(
+      member,
+      audit,
+      requiresAuth,
+      new StandbyTakeover(member, audit, standby.storeSnapshot),
+    ),
     election: new ElectionService(programs, watching),
     health,
     reflection: new ReflectionService(),
@@ -85,7 +97,11 @@ export function createServices(
   return {
     auth,
     services,
-    methods: withAudit(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods), audit),
+    methods: withAudit(
+      standby.guard.guard(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods)),
+      audit,
+    ),
+    standby: standby.supervisor,
     health,
     access,
     logins: new HttpLogins(member, access, options.namesUsers, issuers, adminToken),

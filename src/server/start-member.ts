@@ -63,6 +63,7 @@ export async function startMember(
       requestBytesMax: options.requestBytesMax,
       quotaBytes: options.quotaBytes ?? -1,
       quotaCompactionKeepMs: options.quotaCompactionKeepMs,
+      hasStandbySource: options.standby !== undefined,
       compression: options.compression,
       autoCompaction: options.autoCompaction,
       compactionBatchRows: options.compactionBatchRevisions,

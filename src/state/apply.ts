@@ -15,7 +15,13 @@ import {
   type LeaseGrantRequest,
   type PutRequest,
 } from "../proto/gen/etcd/rpc_pb";
-import type { AuthChange, Command, LeaseRevoke, RecordChange } from "../proto/gen/keelson/command_pb";
+import type {
+  AuthChange,
+  Command,
+  LeaseRevoke,
+  RecordChange,
+  UpdateMember,
+} from "../proto/gen/keelson/command_pb";
 import { applyDeleteRange, applyTxn } from "./txn/apply-txn";
 import { refusalOfOperation } from "./auth/authorize";
 import { blockersOf } from "./commands";
@@ -31,6 +37,8 @@ import { quotaKind } from "./quotas/quota-records";
 import { type ApplyResult, refusedByQuota } from "./results";
 import { applySetup } from "./setup";
 import { type Slice, spend, type Steps } from "./slices";
+import { applyStandbyChange } from "./standby/apply";
+import { refusalOnStandby } from "./standby/rules";
 import { resolvePut } from "./txn/txn";
 
 /** A generation without its getters and methods, which a spread does not copy. */
@@ -73,7 +81,7 @@ export function applyCommand(
 function deniedTo(context: ApplyContext, command: Command): RefusalName | undefined {
   if (!context.auth.enabled) return undefined;
   const refusal = refusalOfOperation(context, command, command.operation);
-  return refusal && (forbiddenBy(context, command.operation) ?? refusal);
+  return refusal && (forbiddenBy(context, command) ?? refusal);
 }
 
 function* applyAndKeep(
@@ -96,7 +104,7 @@ function applyOperation(
   const { operation } = command;
   assert(operation.case !== undefined, "unknown command at a supported feature level");
   const { store, leases, cluster } = context;
-  const forbidden = forbiddenBy(context, operation);
+  const forbidden = forbiddenBy(context, command);
   if (forbidden !== undefined) return refused(store, forbidden);
   const detail = missingConfirmation(context.namedRecords, command);
   if (detail !== undefined)
@@ -123,11 +131,8 @@ function applyOperation(
     case "publishMember":
       cluster.publish(operation.value);
       return { kind: "publish", revision: store.revision, memberId: operation.value.memberId };
-    case "updateMember": {
-      const refusal = cluster.update(operation.value);
-      if (refusal !== undefined) return refused(store, refusal);
-      return { kind: "member-update", revision: store.revision, memberId: operation.value.memberId };
-    }
+    case "updateMember":
+      return updateMember(context, operation.value);
     case "clusterVersion":
       cluster.setVersion(operation.value.version);
       cluster.raiseLevel(operation.value.featureLevel);
@@ -141,7 +146,9 @@ function applyOperation(
       );
       return refused(store, "recordChanged");
     case "moveIn":
-      return applyMigrationStep(context, operation.value, command.version);
+      return applyMigrationStep(context, operation.value, command);
+    case "standby":
+      return applyStandbyChange(context, operation.value, command);
     case "record":
       return withQuotas(context, [operation.value], changeRecord(context, operation.value, command.version));
     case "setup":
@@ -165,6 +172,13 @@ function applyOperation(
     case "endRollback":
       return orRefused(store, context.rollbacks.end(operation.value));
   }
+}
+
+function updateMember({ store, cluster }: ApplyContext, update: UpdateMember): ApplyResult {
+  return orRefused(
+    store,
+    cluster.update(update) ?? { kind: "member-update", revision: store.revision, memberId: update.memberId },
+  );
 }
 
 function changeRecord(
@@ -219,18 +233,21 @@ function refused(store: MvccStore, name: RefusalName): ApplyResult {
 }
 
 /**
- * Returns the error if an active alarm or a live migration forbids the operation. All members get the same result
+ * Returns the error if an alarm, a live migration or a standby forbids the operation. All members get the same result
  * (E15).
  */
 function forbiddenBy(
-  { cluster, migration }: ApplyContext,
-  operation: Command["operation"],
+  { cluster, migration, standby }: ApplyContext,
+  command: Command,
 ): RefusalName | undefined {
   const isCorrupt = cluster.isRaised(AlarmType.CORRUPT);
   const isFull = cluster.isRaised(AlarmType.NOSPACE);
   if (!migration.isRunning && !isCorrupt && !isFull) return undefined;
-  const blockers = blockersOf(operation);
-  if (blockers.migration && migration.isRunning) return "movingIn";
+  const blockers = blockersOf(command.operation);
+  if (standby.active !== undefined) {
+    const refusal = refusalOnStandby(standby.active, command);
+    if (refusal !== undefined) return refusal;
+  } else if (blockers.migration && migration.isRunning) return "movingIn";
   if (blockers.corruptAlarm && isCorrupt) return "corrupt";
   return blockers.noSpaceAlarm && isFull ? "noSpace" : undefined;
 }

@@ -101,6 +101,7 @@ const table: { readonly [Name in Case]: Rules<OperationOf<Name>> } = {
   record: administration,
   restore: administration,
   setup: administration,
+  standby: administration,
   updateMember: administration,
 };
 

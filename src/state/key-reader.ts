@@ -111,7 +111,7 @@ export class KeyReader {
     return new HashRun(
       this.store,
       revision === 0 ? this.position.revision : revision,
-      this.#bumps,
+      this.bumps,
       pin.release,
     );
   }
@@ -122,7 +122,7 @@ export class KeyReader {
     return new StoredScan(this.generation);
   }
 
-  get #bumps(): readonly Revision[] {
+  get bumps(): readonly Revision[] {
     return this.generation.bumps.get() ?? [];
   }
 
@@ -137,9 +137,9 @@ export class KeyReader {
     if (revision <= 0 || trail?.revision !== revision) return undefined;
     // etcd's hash includes the marker records that --bump-revision writes (`state/mvcc/bumps.ts`), but the trail
     // does not. If such a marker lies in the compacted range, return no hash rather than a wrong one.
-    if (this.#bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
+    if (this.bumps.some((bump) => bump > trail.before && bump <= revision)) return undefined;
     // The pin stops physical compaction until the hash is done.
-    return new HashRun(store, revision, this.#bumps, this.pin(trail.before).release, trail);
+    return new HashRun(store, revision, this.bumps, this.pin(trail.before).release, trail);
   }
 
   /** Keeps physical compaction from removing what a reader at `revision` needs. */

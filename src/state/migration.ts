@@ -10,7 +10,12 @@ import type { RefusalName } from "../base/errors";
 import { revocationLevel } from "../base/feature-level";
 import type { ClusterId, LogIndex, Revision } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
-import { type MoveBatch, MoveBatchSchema, type MoveInRequest } from "../proto/gen/keelson/move_pb";
+import {
+  type MoveBatch,
+  type MoveBatch_Auth,
+  MoveBatchSchema,
+  type MoveInRequest,
+} from "../proto/gen/keelson/move_pb";
 import type { AuthTable } from "./auth/auth-table";
 import type { ClusterTable } from "./cluster-table";
 import { bigintCodec, bytesCodec, fieldsOf, jsonCodec, numberCodec } from "./database/codecs";
@@ -28,8 +33,14 @@ import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 import type { SettingsTable, StoredMap, StoredValue } from "./database/settings-table";
 import { type Slice, spend, type Steps } from "./slices";
+import type { Standby } from "./standby/standby";
+import { standbySourceId } from "./standby/record";
+import type { TimeMarks } from "./history/time-marks";
+import type { Command } from "../proto/gen/keelson/command_pb";
 
-interface MigrationContext {
+export interface MigrationContext {
+  readonly standby: Standby;
+  readonly times: TimeMarks;
   readonly store: MvccStore;
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
@@ -103,6 +114,8 @@ export const lastMigrationKind = declareRecords({
 
 const batchBytesMax = 256 * 1024 ** 2;
 const revisionMax = 2n ** 52n;
+/** The TTL of a lease that no longer exists on the source, but whose keys are not deleted on the target yet. */
+export const endedLeaseTtlSeconds = 60;
 
 /** The stored state of a live migration. */
 export class Migration {
@@ -128,6 +141,13 @@ export class Migration {
     return this.source.exists();
   }
 
+  /** Makes the next step of the current sender fail, and drops its incomplete batch. */
+  skipStep(): void {
+    const { step, parts } = this.status();
+    for (let at = 0; at < parts; at++) this.parts.remove(at);
+    this.progress.set({ step: step + 1, checksum: 0, parts: 0, bytes: 0 });
+  }
+
   /** `source` is 0 when no migration is running. */
   status(): Progress & { readonly source: ClusterId } {
     const progress = this.progress.get() ?? { step: 0, checksum: 0, parts: 0, bytes: 0 };
@@ -138,7 +158,7 @@ export class Migration {
 export function* applyMigrationStep(
   context: MigrationContext,
   request: MoveInRequest,
-  level: number,
+  { version: level, proposedAtMs }: Command,
 ): Steps<ApplyResult> {
   const { store, migration } = context;
   const { data, part, hasMore } = request;
@@ -148,8 +168,11 @@ export function* applyMigrationStep(
   const step = Number(request.step) + 1;
   if (step === stored.step && checksum === stored.checksum)
     return { kind: "migration", revision: store.revision, batch: undefined };
-  const isOtherSource = request.source === 0n || (stored.source !== 0n && stored.source !== request.source);
-  if (isOtherSource || step !== stored.step + 1 || (part > 0 && part !== stored.parts))
+  if (
+    !maySend(request.source, stored.source) ||
+    step !== stored.step + 1 ||
+    (part > 0 && part !== stored.parts)
+  )
     return refused("moveOutOfStep");
   const bytes = data.length + (part > 0 ? stored.bytes : 0);
   if (bytes > batchBytesMax) return refused("requestTooLarge");
@@ -159,6 +182,7 @@ export function* applyMigrationStep(
     if (batch === undefined || !(yield* isValid(batch, context.slice))) return refused("badMove");
     if (batch.fromRevision !== BigInt(store.revision)) return refused("moveOutOfStep");
     yield* take(context, batch, level);
+    updateStandby(context, batch, Number(proposedAtMs));
   }
   if (!hasMore || part === 0) for (let at = 0; at < stored.parts; at++) migration.parts.remove(at);
   if (hasMore) migration.parts.set(part, data);
@@ -166,6 +190,21 @@ export function* applyMigrationStep(
   if (batch?.isLast === true) migration.source.remove();
   else if (stored.source === 0n) migration.source.set(request.source);
   return { kind: "migration", revision: store.revision, batch };
+}
+
+/** Whether a step from `source` may continue the migration from `running`, or start one if that is 0. */
+function maySend(source: ClusterId, running: ClusterId): boolean {
+  return running === 0n ? source !== 0n && source !== standbySourceId : source === running;
+}
+
+/** A standby dates the revisions that it receives. The last batch of a cut-over promotes it. */
+function updateStandby({ standby, times, store }: MigrationContext, batch: MoveBatch, nowMs: number): void {
+  if (standby.active === undefined) return;
+  if (batch.revision > batch.fromRevision)
+    times.written(Number(batch.fromRevision) + 1, nowMs, store.compactedRevision);
+  if (!batch.isLast) return;
+  standby.confirm(nowMs, nowMs);
+  standby.end("promoted", nowMs);
 }
 
 function batchOf(migration: Migration, part: number, last: Uint8Array): MoveBatch | undefined {
@@ -184,10 +223,7 @@ function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   if (bumps.some((bump, at) => bump <= (bumps[at - 1] ?? fromRevision) || bump > revision)) return false;
   if (batch.leases.some(({ id, ttlSeconds: ttl }) => id === 0n || ttl < 0n || ttl > leaseTtlSecondsMax))
     return false;
-  if (auth !== undefined) {
-    const root = auth.users.findLast(({ name }) => Buffer.from(name).toString() === "root");
-    if (auth.revision > revisionMax || (auth.enabled && root?.roles.includes("root") !== true)) return false;
-  }
+  if (auth !== undefined && !isValidAuth(auth)) return false;
   if (subs.length !== records.length) return false;
   const fields = new RecordFields();
   let lastMain = Number(fromRevision);
@@ -205,12 +241,16 @@ function* isValid(batch: MoveBatch, slice: Slice): Steps<boolean> {
   return lastMain <= revision;
 }
 
-function* take(
-  { store, auth, cluster, bumps, slice }: MigrationContext,
-  batch: MoveBatch,
-  level: number,
-): Steps<void> {
+export function isValidAuth({ enabled, revision, users }: MoveBatch_Auth): boolean {
+  const root = users.findLast(({ name }) => Buffer.from(name).toString() === "root");
+  return revision <= revisionMax && (!enabled || root?.roles.includes("root") === true);
+}
+
+function* take(context: MigrationContext, batch: MoveBatch, level: number): Steps<void> {
+  const { store, bumps, slice, standby } = context;
   const { leases } = store;
+  // A standby may be promoted at any revision, and its placeholder leases must expire then.
+  const placeholderTtlSeconds = standby.active ? endedLeaseTtlSeconds : leaseTtlSecondsMax;
   for (const { id, ttlSeconds } of batch.leases) {
     const lease = leases.get(id);
     if (ttlSeconds > 0n) leases.grantAgain(id, Number(ttlSeconds));
@@ -222,7 +262,7 @@ function* take(
     const { lease } = parseRecord(record, fields);
     // Old key versions may refer to leases that no longer exist. A placeholder lease is granted for them. A later batch
     // removes the placeholder once no key is attached to it.
-    if (lease !== 0n && leases.get(lease) === undefined) leases.grant(lease, leaseTtlSecondsMax);
+    if (lease !== 0n && leases.get(lease) === undefined) leases.grant(lease, placeholderTtlSeconds);
     store.adopt(record, fields, batch.subs[at]!);
     if (at % 16 === 15) yield* spend(slice, 16);
   }
@@ -230,14 +270,21 @@ function* take(
   if (batch.compactedRevision > Math.max(0, store.compactedRevision))
     store.compact(Number(batch.compactedRevision));
   if (batch.bumps.length > 0) bumps.set([...(bumps.get() ?? []), ...batch.bumps.map(Number)]);
-  if (batch.auth === undefined) return;
+  if (batch.auth !== undefined) importAuth(context, batch.auth, level);
+}
+
+export function importAuth(
+  { auth, cluster }: MigrationContext,
+  imported: MoveBatch_Auth,
+  level: number,
+): void {
   // The imported users replace the existing ones. The auth revision must increase, so that tokens issued to the old
   // users become invalid.
-  const revision = batch.auth.revision > auth.revision ? batch.auth.revision : auth.revision + 1n;
+  const revision = imported.revision > auth.revision ? imported.revision : auth.revision + 1n;
   // The cluster's level is tied to its members, which backups omit. So a replay knows only the command's level.
-  auth.replace({ ...batch.auth, revision }, Math.max(level, cluster.featureLevel));
+  auth.replace({ ...imported, revision }, Math.max(level, cluster.featureLevel));
   if (level < revocationLevel) return;
   // The limit keeps a damaged batch from revoking the certificates of commands that have the cluster secret.
-  const generations = batch.auth.generations.filter(({ generation }) => generation <= revisionMax);
+  const generations = imported.generations.filter(({ generation }) => generation <= revisionMax);
   auth.addRevocations(generations.map(({ user, generation }) => [user, Number(generation)]));
 }

@@ -43,6 +43,7 @@ import { fenceKind, type FenceRecord } from "./fence-record";
 import { KeyReader } from "./key-reader";
 import type { RecordReader } from "./database/named-records";
 import type { Applied, ApplyResult } from "./results";
+import type { StandbyReader } from "./standby/standby";
 import type { Steps } from "./slices";
 import type { LeaseTable } from "./lease/lease-table";
 import { afterRemoval, type Lineage } from "./lineage";
@@ -446,11 +447,14 @@ export class StateMachine {
   get migration(): Pick<Generation["migration"], "disablesAuth" | "isRunning" | "status"> {
     return this.#now.migration;
   }
+  get standby(): StandbyReader {
+    return this.#now.standby;
+  }
   /** The responses of idempotent writes. */
   get storedResults(): Pick<Generation["kept"], "has" | "lastMs"> {
     return this.#now.kept;
   }
-  /** When revisions were written. */
+  /** When revisions were stored. To show a time to users, use `standby.writtenAtMs`, which omits late arrivals. */
   get times(): Pick<Generation["times"], "timeOf" | "revisionAt"> {
     return this.#now.times;
   }

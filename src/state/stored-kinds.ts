@@ -35,6 +35,8 @@ import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/mom
 import { protectedKind } from "./safeguards/protected-prefixes";
 import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records";
 import { appliedFilesKind, baselineKind, grantedAccessKind } from "./setup";
+import { delaysKind } from "./standby/delays";
+import { standbyKind } from "./standby/record";
 
 export const storedKinds = new Catalog([
   anchorsKind,
@@ -47,6 +49,7 @@ export const storedKinds = new Catalog([
   clockJumpsKind,
   clusterVersionKind,
   comparedFromKind,
+  delaysKind,
   dictionaryKind,
   digestKind,
   featureLevelKind,
@@ -79,6 +82,7 @@ export const storedKinds = new Catalog([
   rowFormKind,
   sessionKeyKind,
   signOutsKind,
+  standbyKind,
   startsKind,
   tokenKind,
   tokenSummaryKind,

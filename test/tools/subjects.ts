@@ -36,6 +36,7 @@ const wordsBySubject = {
   server: "src/server/ compat/process faults/stop restart-files service/jobs service/rpc/",
   settings: "src/config/ settings flags pasted- variable",
   setup: "setup terminal/apply file-recipients ended-access",
+  standby: "standby",
   status: "status health metrics doctor diagnosis conditions monitoring label past-events slow-requests",
   storage: "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/kill live-copy",
   tls: "tls cert x509 secure secret-ca",

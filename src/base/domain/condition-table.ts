@@ -126,6 +126,15 @@ export const conditionTable = {
     page: backups,
     remedy: "Free up disk space, or expand the volume.",
   },
+  /** A standby is behind its source, has no complete copy, or has stopped following. Warning: it is retrying, or password logins are suspended. */
+  standby: {
+    title: "Standby",
+    page: ["Open the standby guide", "/ui/help/standby"],
+    remedy:
+      "The standby retries automatically. If this persists, check the source, the network and the --standby-* flags.",
+    levels: { lagWarningSeconds: 30, comparisonWarningHours: 48 },
+    alerts: ["StandbyNotFollowing"],
+  },
   /** The file of `--apply-file` is not applied. Warning: another version is in effect, or it lists removed access. */
   "setup-file": {
     title: "Setup file",

@@ -103,8 +103,8 @@ export function verdictLines(overview: OverviewJson, screen: Screen): string[] {
 }
 
 /** Empty unless the cluster is a single local member. */
-function firstSteps({ verdict, members }: OverviewJson, screen: Screen): string[] {
-  if (verdict.singleMember !== true) return [];
+function firstSteps({ verdict, members, standby }: OverviewJson, screen: Screen): string[] {
+  if (verdict.singleMember !== true || standby !== undefined) return [];
   const url = members[0]?.clientUrls[0] ?? "";
   const endpoint = /^http:\/\/(?:localhost|127\.0\.0\.1):2379$/.test(url) ? "" : ` --endpoints ${url}`;
   const steps = [
@@ -171,6 +171,19 @@ function managedText({ size, paused, shrinking }: NonNullable<OverviewJson["mana
   return `intended size ${size}${shrinking ? ", scaling down" : ""}${paused ? ", paused" : ""}`;
 }
 
+/** Empty unless the cluster is a standby. */
+function standbyTexts({ standby }: OverviewJson): string[] {
+  if (standby === undefined) return [];
+  const { state, completeUntil, comparedAt } = standby;
+  const at = (time: string): string => formatTime(Date.parse(time));
+  return [
+    `read-only, ${state}${completeUntil ? `; has all writes up to ${at(completeUntil)}` : ""}`,
+    comparedAt
+      ? `keys compared with the source at ${at(comparedAt)}`
+      : "keys not compared with the source yet",
+  ];
+}
+
 /** Empty unless a member uses encryption. */
 function encryptionTexts(overview: OverviewJson): string[] {
   const members = encryptedMembers(overview);
@@ -205,6 +218,7 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
     ...table(memberColumns(overview), members, screen),
     ...(label === undefined ? [] : fact("Cluster", safe(`${label.name} (${overview.clusterId})`))),
     ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
+    ...standbyTexts(overview).flatMap((text, at) => fact(at === 0 ? "Standby" : "", safe(text))),
     ...(managed === undefined ? [] : fact("Managed", managedText(managed))),
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none found")),

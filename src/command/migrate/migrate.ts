@@ -7,9 +7,9 @@ import { isSecure } from "../../client/server-address";
 import type { Revision } from "../../base/ids";
 import { checkMigration } from "../../migration/checks";
 import { chooseTarget } from "../../migration/choose-target";
-import { releaseTarget } from "../../migration/keelson-target";
+import { releaseTarget } from "../../migration/release";
 import { LiveMigration } from "../../migration/live-migration";
-import { takeSnapshot } from "../../migration/source";
+import { hasSameAuth, takeSnapshot } from "../../migration/source";
 import { Store } from "../../migration/store";
 import type { Display, SourceSnapshot } from "../../migration/target";
 import { droppedRevocationsWarning } from "../../state/auth/restored-access";
@@ -64,7 +64,7 @@ const runningFlags = inGroup("Between running clusters", {
   ),
   release: flag(
     boolean,
-    "make the partially migrated Keelson cluster at --to writable; use this if the source is lost",
+    "make the standby or partially migrated cluster at --to writable; use this if the source is lost",
   ),
   "work-dir": flag(directory, "temporary directory for a snapshot of the source (default TMPDIR)"),
   ...connectionFlags,
@@ -297,7 +297,8 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   const workDirectory = flags.workDir ?? tmpdir();
   const snapshotOf = (of: Store) =>
     withProgress((progress) => takeSnapshot(of, workDirectory, progress), progressOf(flags));
-  const checkedAuthRevision = choice.earlier && (await store.authRevision());
+  // A standby keeps copying users until the cut-over.
+  const checkedAuthRevision = choice.earlier && !choice.isStandby ? await store.authRevision() : undefined;
   // The copy takes over the snapshot that the checks have downloaded.
   const unused: SourceSnapshot[] = [];
   using cleanUp = new DisposableStack();
@@ -327,8 +328,12 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     discards: flags.discard,
     checkedAuthRevision,
     hasSourceUsers: choice.earlier?.hasSourceUsers,
-    takeSnapshot: async (of, progress) =>
-      (of === source && unused.pop()) || takeSnapshot(of, workDirectory, progress),
+    async takeSnapshot(of, progress) {
+      // A standby needs the snapshot only for its users, and only at the cut-over, which may be hours after the checks.
+      const [kept] = of === source ? unused : [];
+      const isUsable = kept !== undefined && (!choice.isStandby || (await hasSameAuth(source, kept.auth())));
+      return isUsable ? unused.pop()! : takeSnapshot(of, workDirectory, progress);
+    },
     display,
     isToldToCutOver: () => isTold,
     following() {
@@ -354,8 +359,11 @@ async function release(call: MigrateCall): Promise<void> {
     await connectionOf("--to", targetFlagsOf(flags, process.env), say),
     new AbortController().signal,
   );
-  printFacts(flags, await releaseTarget(store, displayOf(call)));
+  const released = await releaseTarget(store, displayOf(call));
+  printFacts(flags, { ...released });
   say(
-    "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
+    "snapshot" in released
+      ? "the cluster now accepts writes. Make sure that the source stays stopped, or both clusters will accept writes"
+      : "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
   );
 }

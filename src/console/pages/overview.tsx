@@ -27,6 +27,7 @@ import { LostQuorum } from "./lost-quorum";
 import { ctlCommand, memberCommand } from "./member-commands";
 import { figureColumn, GrowButton, lagColumn, MembersTable, milliseconds, Upgrade } from "./members";
 import { LimitSuspect } from "./quotas/links";
+import { StandbyPanel } from "./standby";
 
 const { skewWarningMs } = conditionTable.clock.levels;
 const { quotaWarningShare } = conditionTable.space.levels;
@@ -57,7 +58,12 @@ export const overview: Page = {
           <Live id="alarms" as="div">
             <Alarms view={view} request={request} />
           </Live>
-          {isLocal && request.may.root && <FirstSteps request={request} />}
+          {view.standby && (
+            <Live id="standby" as="div" still>
+              <StandbyPanel of={view.standby} nowMs={request.nowMs} />
+            </Live>
+          )}
+          {isLocal && !view.standby && request.may.root && <FirstSteps request={request} />}
           <div class="halves">
             <Section title="Replication">
               <Live id="drawing" as="div" class="hero-drawing" still>

@@ -91,7 +91,7 @@ groups:
       - alert: KeelsonConditionFailed
         expr: |
           max by (namespace, job, name) (
-            keelson_condition{job=~".*keelson.*", state="failed", name!~"scrub|backup|certificates|encryption"}
+            keelson_condition{job=~".*keelson.*", state="failed", name!~"scrub|backup|standby|certificates|encryption"}
           ) == 1
           unless on (namespace, job, name) label_replace(
             ALERTS{job=~".*keelson.*", alertname=~"Keelson(Quota|Disk)AlmostFull", alertstate="firing"}, "name", "space", "", ""
@@ -217,6 +217,16 @@ groups:
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonbackupoverdue
 
       # Each member reports an upper bound, so the lowest is the most accurate.
+      - alert: KeelsonStandbyNotFollowing
+        expr: |
+          max by (namespace, job) (keelson_condition{job=~".*keelson.*", name="standby", state=~"failed|overdue"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby {{ $labels.job }} is behind its source, has stopped following, or is misconfigured.
+          description: Run keelson status for the cause. If the source was restored or replaced, the standby may have the only good copy.
+          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonstandbynotfollowing
+
       - alert: KeelsonRecoveryPointTooOld
         expr: |
           min by (namespace, job, destination) (keelson_snapshot_recovery_point_age_seconds{job=~".*keelson.*"})

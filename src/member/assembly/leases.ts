@@ -1,4 +1,5 @@
 /** Creates the components that expire and renew leases. */
+import { mayBecomeStandby } from "../../state/standby/rules";
 import type { Term } from "../../base/ids";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { LeaseRenewals } from "../leases/lease-renewals";
@@ -25,7 +26,12 @@ export function assembleLeases(member: Host, core: Core, requests: RequestParts)
     clock: core.clock,
     electionTimeoutMs: options.electionTimeoutMs,
     // During a migration into this cluster, only the source cluster expires leases.
-    isSuspended: () => state.migration.isRunning,
+    // An expiry is a write, so it would also keep a recovered standby from following its source again.
+    isSuspended: () =>
+      state.migration.isRunning ||
+      (core.options.hasStandbySource === true &&
+        state.standby.record !== undefined &&
+        mayBecomeStandby(state)),
     expired(ids, term) {
       for (const id of ids) void requests.proposeQuietly(revokeExpired(id, term), term);
     },

@@ -56,6 +56,8 @@ export class RestoreCoordinator {
   ): Promise<DoneRestore> {
     const member = this.member;
     const { quotaBytes } = member.options;
+    if (member.state.standby.active !== undefined)
+      throw unchanged("this cluster is a standby; restore into its source or into a new cluster");
     if (quotaBytes > 0 && request.bytes > quotaBytes) {
       throw unchanged(
         `the snapshot requires ${written(bytesOf(request.bytes))}, but --quota-backend-bytes is ${written(bytesOf(quotaBytes))}`,

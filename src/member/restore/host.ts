@@ -13,7 +13,7 @@ export interface RestoreHost
   readonly options: Pick<MemberOptions, "dataDirectory" | "quotaBytes">;
   readonly state: Pick<
     StateMachine,
-    "appliedIndex" | "featureLevel" | "cluster" | "onRecordChange" | "namedRecords"
+    "appliedIndex" | "featureLevel" | "cluster" | "onRecordChange" | "standby" | "namedRecords"
   >;
   readonly log: { readonly firstIndex: LogIndex };
   randomId(): bigint;

@@ -36,6 +36,7 @@ export class PinnedSnapshots {
     const { clock, beginSnapshot, databasePath, observer, space } = this.parts;
     // Otherwise overlapping snapshots could block compaction forever, however short each one is.
     while (this.#mustWait(space().held.isUrgent)) await this.#pause();
+    if (this.parts.state.standby.lacksCopy) throw refuse("standbyCopying");
     const pin = this.#commitAndPin();
     const startedAtMs = clock.monotonicMs();
     const snapshot = beginSnapshot(

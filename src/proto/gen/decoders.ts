@@ -114,6 +114,7 @@ import type {
 } from "./etcd/election_pb";
 import type {
   Command,
+  StandbyChange,
   RestoreStore,
   RequestId,
   LeaseRevoke,
@@ -132,6 +133,8 @@ import type {
   EndRollback,
   ClusterVersion,
   KeptResult,
+  StandbyChange_Findings,
+  StandbyChange_Release,
   Issuer_Rule,
   KeptResult_Put,
   KeptResult_DeleteRange,
@@ -142,6 +145,7 @@ import type {
 } from "./keelson/command_pb";
 import type {
   MoveInRequest,
+  StandbyRequest,
   MoveInResponse,
   MoveBatch,
   MoveInResponse_Settings,
@@ -3009,6 +3013,9 @@ function decodeCommand(reader: Reader, end: number, depth: number): Command {
       case 338:
         $operation = { case: "moveIn", value: decodeMoveInRequest(reader, reader.end(), depth + 1) };
         break;
+      case 346:
+        $operation = { case: "standby", value: decodeStandbyChange(reader, reader.end(), depth + 1) };
+        break;
       default:
         throw unusual;
     }
@@ -3033,6 +3040,42 @@ function decodeCommand(reader: Reader, end: number, depth: number): Command {
     subject: $subject,
     operation: $operation,
   };
+}
+
+function decodeStandbyChange(reader: Reader, end: number, depth: number): StandbyChange {
+  let $change: StandbyChange["change"] = { case: undefined };
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 8:
+        $change = { case: "begin", value: reader.bool() };
+        break;
+      case 18:
+        $change = { case: "findings", value: decodeStandbyChange_Findings(reader, reader.end(), depth + 1) };
+        break;
+      case 24:
+        $change = { case: "confirmedUntilMs", value: reader.int64() };
+        break;
+      case 34:
+        $change = { case: "takeOver", value: decodeStandbyRequest(reader, reader.end(), depth + 1) };
+        break;
+      case 42:
+        $change = { case: "renew", value: reader.string() };
+        break;
+      case 50:
+        $change = { case: "resume", value: reader.string() };
+        break;
+      case 58:
+        $change = { case: "release", value: decodeStandbyChange_Release(reader, reader.end(), depth + 1) };
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "keelson.StandbyChange", change: $change };
 }
 
 function decodeRestoreStore(reader: Reader, end: number, depth: number): RestoreStore {
@@ -3674,6 +3717,7 @@ function decodeMoveInRequest(reader: Reader, end: number, depth: number): MoveIn
   let $part: MoveInRequest["part"] = 0;
   let $hasMore: MoveInRequest["hasMore"] = false;
   let $resetFromRevision: MoveInRequest["resetFromRevision"] = 0n;
+  let $standby: MoveInRequest["standby"] = undefined;
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -3697,6 +3741,9 @@ function decodeMoveInRequest(reader: Reader, end: number, depth: number): MoveIn
       case 48:
         $resetFromRevision = reader.int64();
         break;
+      case 58:
+        $standby = decodeStandbyRequest(reader, reader.end(), depth + 1);
+        break;
       default:
         throw unusual;
     }
@@ -3710,7 +3757,34 @@ function decodeMoveInRequest(reader: Reader, end: number, depth: number): MoveIn
     part: $part,
     hasMore: $hasMore,
     resetFromRevision: $resetFromRevision,
+    standby: $standby,
   };
+}
+
+function decodeStandbyRequest(reader: Reader, end: number, depth: number): StandbyRequest {
+  let $action: StandbyRequest["action"] = 0;
+  let $run: StandbyRequest["run"] = "";
+  let $takeovers: StandbyRequest["takeovers"] = 0;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 8:
+        $action = reader.int31();
+        break;
+      case 18:
+        $run = reader.string();
+        break;
+      case 24:
+        $takeovers = reader.int31();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "keelson.StandbyRequest", action: $action, run: $run, takeovers: $takeovers };
 }
 
 function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveInResponse {
@@ -3721,6 +3795,7 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
   let $canReset: MoveInResponse["canReset"] = false;
   let $settings: MoveInResponse["settings"] = undefined;
   let $last: MoveInResponse["last"] = undefined;
+  let $standby: MoveInResponse["standby"] = "";
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -3747,6 +3822,9 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
       case 58:
         $last = decodeMoveInResponse_Last(reader, reader.end(), depth + 1);
         break;
+      case 66:
+        $standby = reader.string();
+        break;
       default:
         throw unusual;
     }
@@ -3761,6 +3839,7 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
     canReset: $canReset,
     settings: $settings,
     last: $last,
+    standby: $standby,
   };
 }
 
@@ -3936,6 +4015,54 @@ function decodePermission(reader: Reader, end: number, depth: number): Permissio
   }
   if (reader.at !== end) throw unusual;
   return { $typeName: "authpb.Permission", permType: $permType, key: $key, rangeEnd: $rangeEnd };
+}
+
+function decodeStandbyChange_Findings(reader: Reader, end: number, depth: number): StandbyChange_Findings {
+  let $json: StandbyChange_Findings["json"] = "";
+  let $auth: StandbyChange_Findings["auth"] = undefined;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $json = reader.string();
+        break;
+      case 18:
+        $auth = decodeMoveBatch_Auth(reader, reader.end(), depth + 1);
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "keelson.StandbyChange.Findings", json: $json, auth: $auth };
+}
+
+function decodeStandbyChange_Release(reader: Reader, end: number, depth: number): StandbyChange_Release {
+  let $run: StandbyChange_Release["run"] = "";
+  let $revision: StandbyChange_Release["revision"] = 0n;
+  let $snapshot: StandbyChange_Release["snapshot"] = "";
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $run = reader.string();
+        break;
+      case 16:
+        $revision = reader.int64();
+        break;
+      case 26:
+        $snapshot = reader.string();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "keelson.StandbyChange.Release", run: $run, revision: $revision, snapshot: $snapshot };
 }
 
 function decodeUser(reader: Reader, end: number, depth: number): User {
@@ -4511,6 +4638,7 @@ export const decoders = new Map<string, Decode>([
   ["v3electionpb.ResignResponse", decodeResignResponse],
   ["v3electionpb.ProclaimResponse", decodeProclaimResponse],
   ["keelson.Command", decodeCommand],
+  ["keelson.StandbyChange", decodeStandbyChange],
   ["keelson.RestoreStore", decodeRestoreStore],
   ["keelson.RequestId", decodeRequestId],
   ["keelson.LeaseRevoke", decodeLeaseRevoke],
@@ -4530,12 +4658,15 @@ export const decoders = new Map<string, Decode>([
   ["keelson.ClusterVersion", decodeClusterVersion],
   ["keelson.KeptResult", decodeKeptResult],
   ["keelson.MoveInRequest", decodeMoveInRequest],
+  ["keelson.StandbyRequest", decodeStandbyRequest],
   ["keelson.MoveInResponse", decodeMoveInResponse],
   ["keelson.MoveBatch", decodeMoveBatch],
   ["mvccpb.KeyValue", decodeKeyValue],
   ["mvccpb.Event", decodeEvent],
   ["authpb.UserAddOptions", decodeUserAddOptions],
   ["authpb.Permission", decodePermission],
+  ["keelson.StandbyChange.Findings", decodeStandbyChange_Findings],
+  ["keelson.StandbyChange.Release", decodeStandbyChange_Release],
   ["authpb.User", decodeUser],
   ["authpb.Role", decodeRole],
   ["keelson.Issuer.Rule", decodeIssuer_Rule],

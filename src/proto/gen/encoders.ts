@@ -114,6 +114,7 @@ import type {
 } from "./etcd/election_pb";
 import type {
   Command,
+  StandbyChange,
   RestoreStore,
   RequestId,
   LeaseRevoke,
@@ -132,6 +133,8 @@ import type {
   EndRollback,
   ClusterVersion,
   KeptResult,
+  StandbyChange_Findings,
+  StandbyChange_Release,
   Issuer_Rule,
   KeptResult_Put,
   KeptResult_DeleteRange,
@@ -142,6 +145,7 @@ import type {
 } from "./keelson/command_pb";
 import type {
   MoveInRequest,
+  StandbyRequest,
   MoveInResponse,
   MoveBatch,
   MoveInResponse_Settings,
@@ -1747,6 +1751,12 @@ function encodeProclaimResponse(writer: Writer, message: ProclaimResponse): void
 
 function encodeCommand(writer: Writer, message: Command): void {
   if (message.$unknown !== undefined) throw unusual;
+  if (message.operation.case === "standby") {
+    const before = writer.length;
+    encodeStandbyChange(writer, message.operation.value);
+    writer.int31(writer.length - before);
+    writer.int31(346);
+  }
   if (message.operation.case === "moveIn") {
     const before = writer.length;
     encodeMoveInRequest(writer, message.operation.value);
@@ -1921,6 +1931,44 @@ function encodeCommand(writer: Writer, message: Command): void {
   }
   if (message.version) {
     writer.int31(message.version);
+    writer.int31(8);
+  }
+}
+
+function encodeStandbyChange(writer: Writer, message: StandbyChange): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.change.case === "release") {
+    const before = writer.length;
+    encodeStandbyChange_Release(writer, message.change.value);
+    writer.int31(writer.length - before);
+    writer.int31(58);
+  }
+  if (message.change.case === "resume") {
+    writer.string(message.change.value);
+    writer.int31(50);
+  }
+  if (message.change.case === "renew") {
+    writer.string(message.change.value);
+    writer.int31(42);
+  }
+  if (message.change.case === "takeOver") {
+    const before = writer.length;
+    encodeStandbyRequest(writer, message.change.value);
+    writer.int31(writer.length - before);
+    writer.int31(34);
+  }
+  if (message.change.case === "confirmedUntilMs") {
+    writer.int64(message.change.value);
+    writer.int31(24);
+  }
+  if (message.change.case === "findings") {
+    const before = writer.length;
+    encodeStandbyChange_Findings(writer, message.change.value);
+    writer.int31(writer.length - before);
+    writer.int31(18);
+  }
+  if (message.change.case === "begin") {
+    writer.bool(message.change.value);
     writer.int31(8);
   }
 }
@@ -2365,6 +2413,12 @@ function encodeKeptResult(writer: Writer, message: KeptResult): void {
 
 function encodeMoveInRequest(writer: Writer, message: MoveInRequest): void {
   if (message.$unknown !== undefined) throw unusual;
+  if (message.standby !== undefined) {
+    const before = writer.length;
+    encodeStandbyRequest(writer, message.standby);
+    writer.int31(writer.length - before);
+    writer.int31(58);
+  }
   if (message.resetFromRevision) {
     writer.int64(message.resetFromRevision);
     writer.int31(48);
@@ -2391,8 +2445,28 @@ function encodeMoveInRequest(writer: Writer, message: MoveInRequest): void {
   }
 }
 
+function encodeStandbyRequest(writer: Writer, message: StandbyRequest): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.takeovers) {
+    writer.int31(message.takeovers);
+    writer.int31(24);
+  }
+  if (message.run) {
+    writer.string(message.run);
+    writer.int31(18);
+  }
+  if (message.action) {
+    writer.int31(message.action);
+    writer.int31(8);
+  }
+}
+
 function encodeMoveInResponse(writer: Writer, message: MoveInResponse): void {
   if (message.$unknown !== undefined) throw unusual;
+  if (message.standby) {
+    writer.string(message.standby);
+    writer.int31(66);
+  }
   if (message.last !== undefined) {
     const before = writer.length;
     encodeMoveInResponse_Last(writer, message.last);
@@ -2538,6 +2612,36 @@ function encodePermission(writer: Writer, message: Permission): void {
   if (message.permType) {
     writer.int31(message.permType);
     writer.int31(8);
+  }
+}
+
+function encodeStandbyChange_Findings(writer: Writer, message: StandbyChange_Findings): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.auth !== undefined) {
+    const before = writer.length;
+    encodeMoveBatch_Auth(writer, message.auth);
+    writer.int31(writer.length - before);
+    writer.int31(18);
+  }
+  if (message.json) {
+    writer.string(message.json);
+    writer.int31(10);
+  }
+}
+
+function encodeStandbyChange_Release(writer: Writer, message: StandbyChange_Release): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.snapshot) {
+    writer.string(message.snapshot);
+    writer.int31(26);
+  }
+  if (message.revision) {
+    writer.int64(message.revision);
+    writer.int31(16);
+  }
+  if (message.run) {
+    writer.string(message.run);
+    writer.int31(10);
   }
 }
 
@@ -2928,6 +3032,7 @@ export const encoders = new Map<string, Encode>([
   ["v3electionpb.ResignResponse", encodeResignResponse],
   ["v3electionpb.ProclaimResponse", encodeProclaimResponse],
   ["keelson.Command", encodeCommand],
+  ["keelson.StandbyChange", encodeStandbyChange],
   ["keelson.RestoreStore", encodeRestoreStore],
   ["keelson.RequestId", encodeRequestId],
   ["keelson.LeaseRevoke", encodeLeaseRevoke],
@@ -2947,12 +3052,15 @@ export const encoders = new Map<string, Encode>([
   ["keelson.ClusterVersion", encodeClusterVersion],
   ["keelson.KeptResult", encodeKeptResult],
   ["keelson.MoveInRequest", encodeMoveInRequest],
+  ["keelson.StandbyRequest", encodeStandbyRequest],
   ["keelson.MoveInResponse", encodeMoveInResponse],
   ["keelson.MoveBatch", encodeMoveBatch],
   ["mvccpb.KeyValue", encodeKeyValue],
   ["mvccpb.Event", encodeEvent],
   ["authpb.UserAddOptions", encodeUserAddOptions],
   ["authpb.Permission", encodePermission],
+  ["keelson.StandbyChange.Findings", encodeStandbyChange_Findings],
+  ["keelson.StandbyChange.Release", encodeStandbyChange_Release],
   ["authpb.User", encodeUser],
   ["authpb.Role", encodeRole],
   ["keelson.Issuer.Rule", encodeIssuer_Rule],

@@ -20,6 +20,7 @@ import { jsonAnswer, operation, type Operation } from "../operation";
 import { flag } from "../parameters";
 import * as field from "../fields";
 import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
+import { standbyStates } from "../../service/standby/status";
 
 const Texts = Type.Array(Type.String());
 
@@ -193,6 +194,17 @@ const OverviewShape = named("Overview", {
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"] as const), member: HexId })),
   deployment: Type.Optional(oneOf(deployments)),
   managed: Type.Optional(ManagedSummaryShape),
+  standby: Type.Optional(
+    named("OverviewStandby", {
+      state: oneOf(standbyStates),
+      sourceClusterId: Type.Optional(HexId),
+      completeUntil: Type.Optional(Time),
+      lagMs: field.optionalInteger(
+        "Upper bound for the age of completeUntil, the time up to which this member has all of the source's writes.",
+      ),
+      comparedAt: Type.Optional(Time),
+    }),
+  ),
   backupSchedule: orNull(
     named("OverviewSchedule", {
       overdue: Type.Boolean(),

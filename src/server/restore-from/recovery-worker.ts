@@ -95,7 +95,13 @@ async function perform({ task, places, s3 }: RecoveryJob, catalog: Catalog, prog
         await buildExactPoint(catalog, point, path, progress, trialPath);
         // The choice lacks them if release 0.5.0 made it.
         if (!trialPath) lineage.lastRecipients ??= await lastRecipientsAt(catalog, lineage.restored.series);
-        return { founding: task.founding, sha256: point.digest, bumpRevision, markCompacted: true, lineage };
+        return {
+          founding: task.founding,
+          sha256: point.digest,
+          bumpRevision,
+          markCompacted: bumpRevision > 0,
+          lineage,
+        };
       },
       trialPath !== undefined,
     );

@@ -32,6 +32,8 @@ interface RestorerOptions extends Omit<MemberPlaces, "dataKeys"> {
   readonly keyRing?: KeyRing | undefined;
   readonly s3: S3Settings;
   readonly backupSchedule?: BackupSchedule | "off" | undefined;
+  /** Set by `--standby-of`. */
+  readonly standby?: object | undefined;
   readonly restoreIdentityFile?: string | undefined;
 }
 
@@ -73,13 +75,17 @@ export class Restorer implements RestoreHook {
     const recovery = (this.#begun = this.#mayContinue(newest) ? this.#begun! : newest);
     const { plan, ancestors, lastRecipients, marks } = recovery;
     const needsNewest = !this.#isTest && (this.from.backup ?? this.from.revision) === undefined;
-    const { point, time, warnings } = await this.#inWorker<Trial>(
+    const { point, time, warnings, standbyUntilMs } = await this.#inWorker<Trial>(
       { kind: "try", plan, needsNewest },
       (percent) => progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
     );
     const { backup, revision } = point;
     const atMs = Math.floor(clock.wallMs());
-    const newRevision = revisionAbove([...marks, { revision, atMs }], atMs);
+    // A standby that continues to follow must keep its source's revisions.
+    const staysStandby = standbyUntilMs !== undefined && this.options.standby !== undefined;
+    const newRevision = staysStandby
+      ? revision
+      : revisionAbove([...marks, { revision, atMs: standbyUntilMs ?? atMs }], atMs);
     if (newRevision > revisionMax) {
       throw new BackupError(
         "invalid",
@@ -92,7 +98,14 @@ export class Restorer implements RestoreHook {
     const growth = endOf(newest.plan).revision > endOf(plan).revision ? [grownArchive] : [];
     for (const warning of [...recovery.warnings, ...warnings, ...exposure, ...growth])
       log.warn(`--restore-from: ${warning}`, { source });
-    const restored = { source, series: plan.backup.series, backup, revision, time, newRevision };
+    const restored = {
+      source,
+      series: plan.backup.series,
+      backup,
+      revision,
+      time: standbyUntilMs === undefined ? time : new Date(standbyUntilMs).toISOString(),
+      newRevision,
+    };
     return choiceCodec.encode({ point, ancestors, restored, lastRecipients });
   }
 

@@ -216,9 +216,12 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     if (!auth.enabled) throw refuse("authNotEnabled");
     const user = auth.user(name);
     try {
+      if (this.#member.state.standby.isPasswordSuspended(name)) throw refuse("standbyPasswords");
       if (!(await this.#throttle.check(this.#attempt(name, password, remote)))) {
         throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
       }
+      // The suspension may have begun during the check.
+      if (this.#member.state.standby.isPasswordSuspended(name)) throw refuse("standbyPasswords");
     } catch (error) {
       // Do not log an unknown user name: it may be a password typed into the wrong field.
       const caller = { ...nobody, user: user === undefined ? "" : name };
@@ -231,6 +234,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   /** Whether {@link checkPassword} has accepted this password from this address, and the password is unchanged. */
   knowsPassword(name: string, password: string, remote: string | undefined): boolean {
+    if (this.#member.state.standby.isPasswordSuspended(name)) return false;
     return this.#throttle.knows(this.#attempt(name, password, remote));
   }
 

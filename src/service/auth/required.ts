@@ -72,12 +72,14 @@ export class RequiredAuthentication {
 }
 
 /** Anyone could have set a password in an etcd without authentication, so it must not become root's login. */
-function hasUncheckedRootPassword({ state: { auth, namedRecords } }: Host): boolean {
+function hasUncheckedRootPassword({ state: { auth, namedRecords, standby } }: Host): boolean {
   const hash = Buffer.from(auth.user(rootName)?.password ?? []).toString();
   // A password from etcd's files has revision 0.
   const migration = namedRecords.list(lastMigrationKind)[0]?.value;
   const importedAt = migration?.hasSourceUsers === true ? migration.authRevision : 0;
-  if (auth.enabled || hash === "" || auth.passwordRevisionOf(rootName) > importedAt) return false;
+  const isImported =
+    standby.record?.access?.hasUsers === true || auth.passwordRevisionOf(rootName) <= importedAt;
+  if (auth.enabled || hash === "" || !isImported) return false;
   // The setup file may list the same password, and would not set it again.
   return !namedRecords.list(baselineKind).some(({ value }) => value.some((one) => one.password === hash));
 }

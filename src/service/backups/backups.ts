@@ -98,7 +98,7 @@ export class Backups {
   ) {
     const { member, log } = parts;
     this.#records = new RecordService(member);
-    this.#points = new RecoveryPoints(member);
+    this.#points = new RecoveryPoints(member, (timeMs) => member.state.standby.completeUntilMs(timeMs));
     this.#listings = new RecentListings((destination) => this.list(destination), member);
     let version = 0;
     const follow = (): void => {

@@ -10,6 +10,7 @@ import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../../sta
 import { startsKind, startsName } from "../../state/lineage";
 import type { Writer } from "../../state/history/writers";
 import { checkRead } from "../auth/permissions";
+import { type Delay, delayText } from "../../state/standby/delays";
 
 export type { Writer };
 
@@ -44,7 +45,7 @@ export class HistoryService {
     if (!serializable) await this.member.linearizable();
     checkRead(this.member, call, key);
     this.member.quotas.admitRead(call, key);
-    this.member.health.consistency.refuseWhenDamaged();
+    this.member.health.consistency.requireReadable();
     const { state } = this.member;
     const { records, more } = state.keys.versions(toBinaryString(key), before, versionsMax, answerBytesMax);
     return {
@@ -54,9 +55,14 @@ export class HistoryService {
     };
   }
 
-  /** When a revision was written, exact to a second. Undefined if that time is no longer recorded. */
+  /** When a revision was written, exact to a second. Undefined if that time is not recorded. */
   timeOf(revision: bigint): number | undefined {
-    return this.member.state.times.timeOf(Number(revision));
+    return this.member.state.standby.writtenAtMs(Number(revision));
+  }
+
+  /** If a standby has received the revision late, the period in which it was written. */
+  delayOf(revision: bigint): Delay | undefined {
+    return this.member.state.standby.delayOf(Number(revision));
   }
 
   /**
@@ -89,11 +95,11 @@ export class HistoryService {
 
   /**
    * The newest revision at `timeMs`, exact to a second. Undefined if `timeMs` is before all recorded times.
-   * Rejects with `failedPrecondition` if a clock jump or a restore makes the answer uncertain.
+   * Rejects with `failedPrecondition` if a clock jump, a restore or a standby's lag makes the answer uncertain.
    */
   async revisionAt(timeMs: number, serializable: boolean): Promise<Revision | undefined> {
     if (!serializable) await this.member.linearizable();
-    this.member.health.consistency.refuseWhenDamaged();
+    this.member.health.consistency.requireReadable();
     const { state } = this.member;
     const revision = state.times.revisionAt(timeMs);
     const oldest = Math.max(1, state.compactedRevision);
@@ -101,9 +107,10 @@ export class HistoryService {
     const uncertain = uncertainRevisions(jumps, timeMs, revision ?? oldest, state.revision);
     const starts = [state.lineage?.starts ?? [], state.namedRecords.get(startsKind, startsName)?.value ?? []];
     const isLost = starts.flat().some((one) => one.revision === revision && timeMs < one.atMs);
+    const delay = state.standby.delayAt(timeMs);
     const problem = isLost
       ? `the cluster was restored or recovered after that time, and its first revision, ${revision}, may be an older state`
-      : uncertain && uncertaintyText(uncertain);
+      : ((delay && delayText(delay)) ?? (uncertain && uncertaintyText(uncertain)));
     if (problem === undefined) return revision;
     throw new StoreError(GrpcCode.failedPrecondition, `${problem}; specify a revision instead`);
   }

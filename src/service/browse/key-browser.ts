@@ -115,7 +115,7 @@ export class KeyBrowser {
   async #page(query: ListingQuery, revision: Revision, call: Call): Promise<KeyPage> {
     checkReadPrefix(this.member, call, query.prefix);
     this.member.quotas.admitRead(call, fromBinaryString(query.prefix));
-    this.member.health.consistency.refuseWhenDamaged();
+    this.member.health.consistency.requireReadable();
     const run = this.member.state.keys.listing(query, revision);
     try {
       const rows: ListedRow[] = [];

@@ -83,7 +83,7 @@ export class KeyScanner {
   /** The value of a listed key, for a preview. Bypasses the row cache. Undefined if `at` has been compacted since. */
   value(key: string, at: Revision, call: Call): Uint8Array | undefined {
     this.#check(keyBounds(key), call);
-    this.member.health.consistency.refuseWhenDamaged();
+    this.member.health.consistency.requireReadable();
     const { store } = this.member.state;
     const sequence = at < store.compactedRevision ? 0 : (store.index.find(key)?.sequenceAt(at) ?? 0);
     return sequence > 0 ? recordValue(store.rows.readOnce(sequence)) : undefined;
@@ -198,7 +198,7 @@ export class KeyScanner {
         if (member.stopping) throw refuse("stopped");
         if (call.canceled) throw refuse("canceled");
         if (scan.oldest < member.state.compactedRevision) throw refuse("compacted");
-        member.health.consistency.refuseWhenDamaged();
+        member.health.consistency.requireReadable();
         const sliceEndMs = member.monotonicMs() + sliceMs;
         while (continues()) {
           stepsLeft--;

@@ -145,7 +145,7 @@ export class KvService {
    * Reads a range synchronously. Returns undefined if the range is so large that it must be read in slices.
    */
   #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
-    this.#member.health.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.requireReadable();
     const beganAtMs = this.#meter.begins(request);
     try {
       const answer = this.#readAtOnce(request);
@@ -193,7 +193,7 @@ export class KvService {
       call.trace?.touches(request);
       if (!request.serializable) this.#readIndex.passed(call, await this.#readIndex.wait(call));
       this.#admitRead(request, call);
-      this.#member.health.consistency.refuseWhenDamaged();
+      this.#member.health.consistency.requireReadable();
       await this.#streams.answer(request, stream, call);
     }
   }
@@ -333,7 +333,7 @@ export class KvService {
   #readTxnAtOnce(request: TxnRequest, keys: number, call: Call): TxnResponse | undefined {
     this.#member.scheduler.didRead(requestRows + keys, 0);
     checkReadTxn(this.#member, call, request);
-    this.#member.health.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.requireReadable();
     const { revision } = this.#member.state;
     const sliced = this.#member.state.keys.readTxnSliced(request);
     try {
@@ -348,7 +348,7 @@ export class KvService {
 
   async #readTxnInSlices(request: TxnRequest, call: Call): Promise<TxnResponse> {
     checkReadTxn(this.#member, call, request);
-    this.#member.health.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.requireReadable();
     const { revision } = this.#member.state;
     const sliced = this.#member.state.keys.readTxnSliced(request);
     try {

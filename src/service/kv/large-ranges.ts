@@ -71,7 +71,7 @@ export class LargeRanges {
     try {
       // Check again: while the request was queued, permissions may have changed or corruption may have been detected.
       checkRead(this.member, call, request.key, request.rangeEnd);
-      this.member.health.consistency.refuseWhenDamaged();
+      this.member.health.consistency.requireReadable();
       return await this.#metered(request, call, freeSlot);
     } finally {
       freeSlot();

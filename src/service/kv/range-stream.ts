@@ -60,7 +60,7 @@ export class RangeStreams {
   async #answer(request: RangeRequest, stream: Stream, call: Call): Promise<void> {
     // Check again, because permissions may have changed or damage may have been found during the wait for a slot.
     checkRead(this.#member, call, request.key, request.rangeEnd);
-    this.#member.health.consistency.refuseWhenDamaged();
+    this.#member.health.consistency.requireReadable();
     // Streams that have ended during the wait may have left their last parts unread.
     call.refuseBesideUnread?.(0);
     const sliced = this.#member.state.keys.rangeSliced(request);

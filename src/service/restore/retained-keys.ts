@@ -23,7 +23,7 @@ export function* retainedRecords(
   { state, health }: MemberWith<"health" | "state">,
   { revision, prefix, moment }: RetainedKeys,
 ): Generator<readonly Uint8Array[]> {
-  health.consistency.refuseWhenDamaged();
+  health.consistency.requireReadable();
   if (moment !== undefined) {
     for (let from: string | undefined = prefix; from !== undefined;) {
       const { records, next } = state.moments.read(moment, from, prefixEndOf(prefix));

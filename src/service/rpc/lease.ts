@@ -119,6 +119,8 @@ export class LeaseService {
     for await (const { ID } of stream.requests) {
       if (this.member.stopping) throw refuse("stopped");
       checkLease(this.member, call, ID, "write");
+      // The lease would still expire on the source.
+      if (this.member.state.standby.active) throw refuse("standby");
       const header = this.member.headers.field(this.member.state.revision);
       const renewed = this.member.renewals.renew(ID);
       const ttlSeconds = typeof renewed === "number" ? renewed : await renewed;

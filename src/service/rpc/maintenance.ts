@@ -113,7 +113,7 @@ export class MaintenanceService {
     }
     if (!this.member.hasData) errors.push(refuse("noDataYet").message);
     if (this.member.fence.reason !== undefined) errors.push(refuse("fenced").message);
-    if (state.migration.isRunning) errors.push(refuse("movingIn").message);
+    if (state.migration.isRunning) errors.push(refuse(state.standby.active ? "standby" : "movingIn").message);
     return create(StatusResponseSchema, {
       header: headers.message(revision),
       version: etcdLevel,

@@ -24,6 +24,8 @@ import { rollbackKind } from "../../state/safeguards/rollback-records";
 import { appliedFilesKind } from "../../state/setup";
 import { openStateDatabase } from "../../storage/sqlite";
 import { RecordService } from "../records";
+import { standbyKind } from "../../state/standby/record";
+import type { StandbyTakeover } from "../standby/takeover";
 
 const recordName = "last";
 
@@ -38,10 +40,12 @@ export class MigrationService {
     private readonly member: MemberWith<"requests" | "state" | "storage">,
     private readonly audit: Audit,
     private readonly requiresAuth = false,
+    private readonly takeover?: StandbyTakeover,
   ) {}
 
   async moveIn(request: MoveInRequest, call: Call): Promise<MoveInResponse> {
     const member = this.member;
+    if (request.standby !== undefined) await this.takeover?.handle(request.standby, call);
     if (request.source === 0n) await member.linearizable();
     else if (!(await member.reachesLevel(migrationLevel))) throw refuse("olderMembers");
     const keepsGenerations = member.state.featureLevel >= revocationLevel;
@@ -51,6 +55,7 @@ export class MigrationService {
     } else if (request.source !== 0n) await this.#step(request, call);
     const last = member.state.namedRecords.get(lastMigrationKind, recordName)?.value;
     const { source, step } = member.state.migration.status();
+    const standby = member.state.standby.record;
     const revision = BigInt(member.state.revision);
     return create(MoveInResponseSchema, {
       source,
@@ -58,6 +63,7 @@ export class MigrationService {
       revision,
       keepsGenerations,
       canReset: keepsGenerations,
+      standby: standby === undefined ? "" : standbyKind.codec.encode(standby),
       ...(last && {
         last: { ...last, source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) },
       }),

@@ -160,7 +160,7 @@ export class MomentService {
     const member = this.member;
     checkRead(member, call, key, rangeEnd);
     member.quotas.admitRead(call, key);
-    member.health.consistency.refuseWhenDamaged();
+    member.health.consistency.requireReadable();
     const moment = this.get(name, call);
     const { low, high } = keyRange(key, rangeEnd);
     const end = prefixEndOf(moment.prefix);

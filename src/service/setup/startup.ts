@@ -33,6 +33,7 @@ import {
 import type { Change, Plan } from "./section";
 import { type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
+import { applicablePart, type CopiedUsers, copiedUsersOf } from "./standby";
 
 type Host = MemberWith<"cluster" | "conditions" | "state">;
 
@@ -70,6 +71,8 @@ interface Attempt {
 }
 
 export class StartupApply {
+  /** On a standby, these have only the part of the file that applies before the promotion. */
+  private parts: StartupParts & { readonly copiedUsers: CopiedUsers };
   /** Whether the file from the start has been dealt with, even if it has to wait for a rollout. */
   #isSettled = false;
   /** The version of the file that is recorded as this member's. */
@@ -89,7 +92,8 @@ export class StartupApply {
   #matchedAt: number | undefined;
 
   /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
-  constructor(private readonly parts: StartupParts) {
+  constructor(private readonly given: StartupParts) {
+    const parts = (this.parts = this.#applicableParts());
     for (const text of applyFileWarnings(parts.setup)) parts.log.warn(text, { file: parts.path });
     parts.service.access.hasFile = true;
     parts.member.conditions.add(() => this.#condition());
@@ -109,6 +113,33 @@ export class StartupApply {
       waiting();
       await member.pause(pollMs);
     }
+  }
+
+  /** Prefers the file on disk, so that a promotion does not create users that were removed from it since the start. */
+  #applicableParts(current?: Setup): StartupApply["parts"] {
+    const { member, onDisk } = this.given;
+    const isUsable =
+      current !== undefined && !current.users?.some(({ password }) => password === unknownPassword);
+    const setup = isUsable ? current : this.given.setup;
+    const copiedUsers = copiedUsersOf(member.state.standby.active);
+    return {
+      ...this.given,
+      copiedUsers,
+      setup: applicablePart(setup, copiedUsers),
+      onDisk() {
+        const file = onDisk();
+        return file?.setup ? { setup: applicablePart(file.setup, copiedUsers) } : file;
+      },
+    };
+  }
+
+  /** When another part of the file becomes applicable, this proceeds as if the member had restarted with an edited file. */
+  #followStandby(): void {
+    if (copiedUsersOf(this.parts.member.state.standby.active) === this.parts.copiedUsers) return;
+    this.parts = this.#applicableParts(this.given.onDisk()?.setup);
+    this.#isSettled = false;
+    this.#applied = undefined;
+    this.#unapplied = conditions.beingApplied;
   }
 
   #startFacts(): StartFacts {
@@ -152,6 +183,7 @@ export class StartupApply {
   async #run(): Promise<void> {
     const { member, log } = this.parts;
     for (; !member.stopping; await member.pause(retryMs)) {
+      this.#followStandby();
       const isRejectedAndEdited = this.#unapplied.state === "failed" && this.#fileToCompare() !== undefined;
       if (attemptsFile({ ...this.#startFacts(), isRejectedAndEdited })) await this.#apply();
       try {

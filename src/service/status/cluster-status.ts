@@ -38,6 +38,7 @@ import { foreignPeersIn } from "./conditions/list";
 import { machineForUsers, statusForUsers } from "./for-users";
 import { RecentMachine } from "./recent-machine";
 import type { Examination } from "./report";
+import { standbyStatusOf } from "../standby/status";
 
 type Host = MemberWith<
   | "cluster"
@@ -287,7 +288,7 @@ export class ClusterStatus {
       term,
       revision,
       compactedRevision,
-      compactedAtMs: compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision),
+      compactedAtMs: compactedRevision < 0 ? undefined : state.standby.writtenAtMs(compactedRevision),
       featureLevel: state.featureLevel,
       members,
       alarms,
@@ -295,6 +296,7 @@ export class ClusterStatus {
       lastBackup,
       backupSchedule: schedule?.report,
       deployment: this.#deployment,
+      standby: standbyStatusOf(this.member),
       managed,
       events: withSteps(events, managed?.steps ?? [], self).slice(0, eventsShown),
     };
@@ -303,7 +305,7 @@ export class ClusterStatus {
       examination,
       sight,
       isAuthEnabled: state.auth.enabled,
-      isMigrationTarget: state.migration.isRunning,
+      isMigrationTarget: state.migration.isRunning && facts.standby === undefined,
       hasManagedRecord: this.member.managed.record !== undefined,
       isCompactedByRestore: isCompactedByRestore(state),
     });

@@ -9,6 +9,7 @@ import type { MemberView } from "./member-state";
 import type { QuotaReport } from "./quota-findings";
 import type { ClusterEvent } from "./recent-events";
 import type { Verdict } from "./verdict";
+import type { StandbyStatus } from "../standby/status";
 
 export interface ClusterView {
   readonly clusterId: string;
@@ -29,6 +30,8 @@ export interface ClusterView {
   readonly lastBackup: LastBackup | undefined;
   /** Undefined if there is no backup schedule. */
   readonly backupSchedule: ScheduleReport | undefined;
+  /** Undefined unless the cluster is a standby. */
+  readonly standby?: StandbyStatus | undefined;
   readonly deployment: Deployment;
   /** Undefined unless this member runs in managed mode. */
   readonly managed?: ManagedState | undefined;

@@ -12,6 +12,7 @@ import type { Machine } from "./member-status";
 import type { QuotaReport } from "./quota-findings";
 import type { ClusterEvent } from "./recent-events";
 import type { Verdict } from "./verdict";
+import type { StandbyStatus } from "../standby/status";
 
 /** Commands also read the reports of older releases, so every field that was added later is optional. */
 export interface ClusterReport {
@@ -30,6 +31,7 @@ export interface ClusterReport {
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
   readonly deployment?: Deployment;
+  readonly standby?: StandbyStatus;
   readonly managed?: ManagedSummary;
   readonly backupSchedule: ScheduleReport | null;
   readonly lastBackup: (BackupPlace & { takenAt: string; revision: string }) | null;
@@ -162,6 +164,7 @@ export function reportedFacts(
     members: view.members.map((member) => memberReportOf(member, view, machines?.get(member.id))),
     alarms: [...view.alarms],
     deployment: view.deployment,
+    ...(view.standby && { standby: view.standby }),
     ...(view.managed && { managed: managedSummaryOf(view.managed) }),
     backupSchedule:
       view.backupSchedule === undefined

@@ -201,6 +201,11 @@ export class AuthTable {
     this.generations.merge(generations);
   }
 
+  /** Call this after {@link replace}. Ends the password logins of these users, as if their passwords had changed. */
+  endLogins(names: readonly string[]): void {
+    for (const name of names) this.#passwordRevisions.set(name, this.revision);
+  }
+
   #saveIssuers(issuers: readonly Issuer[]): void {
     this.issuers = issuers;
     this.issuersRevision = this.revision;
@@ -247,6 +252,11 @@ export class AuthTable {
     readonly generation: number | undefined;
   }): boolean {
     return generation !== undefined && generation < this.generationOf(commonName);
+  }
+
+  contents(): AuthContents {
+    const { enabled, revision } = this;
+    return { enabled, revision, users: [...this.#users.values()], roles: [...this.#roles.values()] };
   }
 
   /** True while there are neither users nor roles. */

@@ -70,11 +70,12 @@ export function refusalOfOperation(
       if (key === undefined || operation.value.byMember) return undefined;
       return auth.refusalOf(caller, { low: key, high: `${key}\0` }, "write");
     }
-    case "moveIn":
     case "nameMoment":
       return auth.refusalOfRoot(caller);
     case "record":
       return operation.value.byMember ? undefined : auth.refusalOfRoot(caller);
+    case "moveIn":
+    case "standby":
     case "setup":
       return isStrict && isExempt ? undefined : auth.refusalOfRoot(caller);
     case "leaseGrant":

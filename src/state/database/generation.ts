@@ -21,6 +21,7 @@ import { Resealing } from "./resealing";
 import { SettingsTable, type StoredValue } from "./settings-table";
 import { type Lineage, lineageKind } from "../lineage";
 import { Migration } from "../migration";
+import { Standby } from "../standby/standby";
 import { bumpsKind } from "../mvcc/bumps";
 import { replayIndex } from "../saved-index/replay";
 import { storedKinds } from "../stored-kinds";
@@ -53,6 +54,7 @@ export class Generation {
   readonly tokens: TokenTable;
   readonly namedRecords: NamedRecords;
   readonly migration: Migration;
+  readonly standby: Standby;
   readonly bumps: StoredValue<readonly Revision[]>;
   readonly lineage: StoredValue<Lineage>;
   readonly kept: StoredResults;
@@ -90,6 +92,7 @@ export class Generation {
     this.kept = new StoredResults(this.journal);
     this.times = new TimeMarks(this.journal);
     this.store = new MvccStore(this.journal, this.leases);
+    this.standby = new Standby(settings, this.store, this.times);
     this.writers = new Writers(settings, this.store);
     this.moments = new Moments(this.namedRecords, settings, this.store);
     this.rollbacks = new Rollbacks(this.namedRecords, settings, this.store);
@@ -102,7 +105,11 @@ export class Generation {
       this.store,
       new Resealing(this.journal.sealer, settings.rows, this.kept),
     );
-    this.history = new MvccHistory(this.store, () => sweep.reached);
+    this.history = new MvccHistory(
+      this.store,
+      () => sweep.reached,
+      () => this.standby.partialUntil,
+    );
     this.digest = new Digest(this);
   }
 

@@ -260,9 +260,9 @@ export function isTooLarge({ name, value = "" }: Pick<RecordChange, "name" | "va
   );
 }
 
-/** Validates a row of the `settings` table that holds a record of this kind. @throws {DamagedStateError} */
-export function validateRecordRow(kind: RecordKind<unknown>, name: string, text: string): void {
-  decodeRecord(kind, decodeStored(recordRowKind.codec, name, text));
+/** Decodes a row of the `settings` table that holds a record of this kind. @throws {DamagedStateError} */
+export function decodeRecordRow<Value>(kind: RecordKind<Value>, name: string, text: string): Value {
+  return decodeRecord(kind, decodeStored(recordRowKind.codec, name, text)).value;
 }
 
 function decodeRecord<Value>(kind: RecordKind<Value>, { name, value, version }: Row): NamedRecord<Value> {

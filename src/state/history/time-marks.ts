@@ -11,7 +11,7 @@ import type { Journal } from "../database/position";
 import { type RowSum, rowChecksum } from "../../base/row-sum";
 
 /** Shortest time between two marks. */
-const markIntervalMs = 1_000;
+export const markIntervalMs = 1_000;
 /** The maximum number of obsolete marks to remove each time a mark is added. This spreads out the cleanup. */
 const pruneMax = 8;
 const loadPageRows = 5_000;

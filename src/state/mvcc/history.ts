@@ -63,13 +63,15 @@ export class MvccHistory implements History {
     readonly store: MvccStore,
     /** Physical compaction may already have removed key versions below this revision. */
     readonly sweptRevision: () => Revision,
+    /** While a standby imports a compacted snapshot, that snapshot's compacted revision. No watcher may see the rows below it. */
+    private readonly partialUntil: () => Revision | undefined = () => undefined,
   ) {}
 
   get revision(): Revision {
     return this.store.revision;
   }
   get compactedRevision(): Revision {
-    return this.store.compactedRevision;
+    return this.partialUntil() ?? this.store.compactedRevision;
   }
 
   changes(

@@ -2,6 +2,7 @@
 import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
+import { RowSum } from "../../base/row-sum";
 import { backupProgressKind, lineOf } from "../backup-records";
 import { Generation } from "../database/generation";
 import { rowsOfKinds } from "../database/kinds";
@@ -46,6 +47,7 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   state.loadMetadata();
   for (const founder of options.founders) state.cluster.change(founder);
   recordLineage(state, options);
+  endStandby(state);
   // Removing a named record also raises the version counter of records.
   for (const kind of dropped) if (kind.layout === "record") state.namedRecords.removeAll(kind);
   position.revision += options.bumpRevision;
@@ -56,6 +58,16 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
   journal.flushedIndex = 0;
   journal.commit();
   return position.revision;
+}
+
+/** A cluster that is restored from a standby is writable. */
+function endStandby({ standby, migration, times, store }: Generation): void {
+  if (standby.active === undefined) return;
+  // All founders must store the same record, so this uses the time of the last revision, and not their clocks.
+  for (const _ of times.load(new RowSum()));
+  standby.end("recovered", times.timeOf(store.revision) ?? 0);
+  migration.skipStep();
+  migration.source.remove();
 }
 
 /** The backup series of the old cluster become the ancestors of those that the new cluster starts. */

@@ -8,6 +8,7 @@ import { jsonCodec, type JsonOf } from "../database/codecs";
 import { declareRecords } from "../database/kinds";
 import type { RecordReader } from "../database/named-records";
 import { type Migration, resetSourceId } from "../migration";
+import { standbySourceId } from "../standby/record";
 
 const RestoreShape = Type.Object({
   id: Type.String(),
@@ -77,13 +78,13 @@ interface RestoredState {
 }
 
 /**
- * Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done, or if it is
- * a reset and the store may have accepted a write since it was saved.
+ * Returns the pending restore that a "restore" command refers to. Undefined if it was abandoned or is done, if the
+ * cluster is a standby, or if it is a reset and the store may have accepted a write since it was saved.
  */
 export function dueRestore(state: RestoredState, { operation }: Command): Restore | undefined {
   const restore =
     operation.case === "restore" ? storedRestore(state.namedRecords, operation.value.id)?.restore : undefined;
-  if (restore?.done !== undefined) return undefined;
+  if (restore?.done !== undefined || state.migration.status().source === standbySourceId) return undefined;
   return restore?.reset === undefined || isAsSaved(state, restore.reset) ? restore : undefined;
 }
 

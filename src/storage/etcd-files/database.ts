@@ -12,7 +12,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
 import { type BoltFile, BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
-import { savedGenerations } from "./own-bucket";
+import { savedGenerations, savedRestoreRevision } from "./own-bucket";
 import type { DataKeys } from "../../base/crypto/data-keys";
 
 const newestMinorVersion = 7;
@@ -133,6 +133,11 @@ export class EtcdDatabase {
 
   generations(): ReadonlyMap<string, number> {
     return savedGenerations(this.bolt);
+  }
+
+  /** The revision at which Keelson last continued after a restore. 0 if the file records none. */
+  restoredRevision(): Revision {
+    return savedRestoreRevision(this.bolt);
   }
 
   alarms(): AlarmMember[] {

@@ -13,12 +13,14 @@ import { generationKind } from "../../state/auth/generations";
 import { featureLevelKind } from "../../state/cluster-table";
 import { DamagedStateError } from "../../state/database/damage";
 import { decodeStored, keyOf, owns } from "../../state/database/kinds";
-import { validateRecordRow } from "../../state/database/named-records";
+import { decodeRecordRow } from "../../state/database/named-records";
 import type { Journal } from "../../state/database/position";
 import type { SettingsTable } from "../../state/database/settings-table";
 import { TimeMarks } from "../../state/history/time-marks";
 import { checkedResultRow, type ResultRow } from "../../state/idempotency/result-rows";
 import { StoredResults } from "../../state/idempotency/stored-results";
+import { lineageKind } from "../../state/lineage";
+import { restoreKind } from "../../state/restore/restores";
 import { storedKinds } from "../../state/stored-kinds";
 import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
@@ -127,6 +129,19 @@ export function savedGenerations(reader: BucketReader): Map<string, number> {
   return asSnapshotDamage(reader, () => new Map(rows));
 }
 
+/** See `EtcdDatabase.restoredRevision`. */
+export function savedRestoreRevision(reader: BucketReader): Revision {
+  const revisions = settingsOf(reader).flatMap(([name, text]) => {
+    if (owns(restoreKind, name)) {
+      const { done, reset } = decodeRecordRow(restoreKind, name, text);
+      return done === undefined || reset !== undefined ? [] : [done.revision];
+    }
+    const lineage = owns(lineageKind, name) ? decodeStored(lineageKind.codec, name, text) : undefined;
+    return lineage?.restored ? [lineage.restored.newRevision] : [];
+  });
+  return asSnapshotDamage(reader, () => Math.max(0, ...revisions));
+}
+
 function* settingsOf(reader: BucketReader): Generator<[name: string, text: string], void> {
   // `ownFacts` throws for a newer format, so the rows of such a file are never interpreted.
   if (ownFacts(reader, 0) === undefined) return;
@@ -154,7 +169,7 @@ export function restoreOwnBucket(
     const kind = storedKinds.kindOf(name);
     if (kind?.export === "drop" || (wasCompacted && kind?.export === "keep-unless-compacted")) return;
     asSnapshotDamage(reader, () => {
-      if (kind?.layout === "record") validateRecordRow(kind, name, text);
+      if (kind?.layout === "record") decodeRecordRow(kind, name, text);
       settings.import(name, text);
     });
   };

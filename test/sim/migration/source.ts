@@ -140,6 +140,7 @@ export class SimulatedSource implements Server {
       leases: () => leases,
       auth: () => auth,
       generations: () => new Map(),
+      restoredRevision: () => 0,
       [Symbol.dispose]() {},
     };
   }

@@ -148,7 +148,7 @@ async function examineState(
   const nameOf = (id: bigint): string =>
     state.cluster.members().find(({ ID }) => ID === id)?.name || hex16(id);
   const knowsQuota = quotaBytes > 0 && (hasSettings || settingOrigins["quota-backend-bytes"] !== undefined);
-  const compactedAtMs = compactedRevision < 0 ? undefined : state.times.timeOf(compactedRevision);
+  const compactedAtMs = compactedRevision < 0 ? undefined : state.standby.writtenAtMs(compactedRevision);
   const schedule = scheduleIn(state.namedRecords, dataDirectory);
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const deployment = isManaged(dataDirectory) ? "managed" : "static";

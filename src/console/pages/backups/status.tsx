@@ -183,7 +183,10 @@ function DestinationFacts({
     <>
       {of.isArchiveLate && problem === undefined && !isStale && (
         <NoticeBox tone="bad" title="The log archive is behind">
-          <p>{lossText(ageMs!)} Check the speed of the destination and of the leader's network.</p>
+          <p>
+            {lossText(ageMs!)} Check the speed of the destination and of the leader's network. On a standby
+            cluster, this includes its lag.
+          </p>
         </NoticeBox>
       )}
       {problem !== undefined && (

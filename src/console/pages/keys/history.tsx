@@ -240,7 +240,7 @@ function columnsOf(
     {
       head: "Time",
       priority: 1,
-      cell: ({ modRevision }) => <ExactTime atMs={history.timeOf(modRevision)} nowMs={request.nowMs} />,
+      cell: ({ modRevision }) => <WrittenAt revision={modRevision} request={request} />,
     },
     {
       head: "Changed by",
@@ -360,3 +360,23 @@ export const restoreKey: Page = {
     };
   },
 };
+
+/** A standby knows only a period for a revision that it has received late. */
+function WrittenAt({
+  revision,
+  request,
+}: {
+  readonly revision: bigint;
+  readonly request: PageRequest;
+}): Html {
+  const { history } = request.services;
+  const time = (atMs: number | undefined) => <ExactTime atMs={atMs} nowMs={request.nowMs} />;
+  const delay = history.delayOf(revision);
+  if (delay === undefined) return time(history.timeOf(revision));
+  if (delay.fromMs === 0) return <>before {time(delay.untilMs)}</>;
+  return (
+    <>
+      between {time(delay.fromMs)} and {time(delay.untilMs)} <span class="muted">(received late)</span>
+    </>
+  );
+}

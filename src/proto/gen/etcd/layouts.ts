@@ -181,9 +181,9 @@ export const messageLayouts: Readonly<Record<string, string>> = {
     "1 role role string,2 key key bytes,3 range_end rangeEnd bytes",
   "etcdserverpb.AuthRoleRevokePermissionResponse": "1 header header etcdserverpb.ResponseHeader",
   "keelson.MoveInRequest":
-    "1 source source uint64,2 step step uint64,3 data data bytes,4 part part uint32,5 has_more hasMore bool,6 reset_from_revision resetFromRevision int64",
+    "1 source source uint64,2 step step uint64,3 data data bytes,4 part part uint32,5 has_more hasMore bool,6 reset_from_revision resetFromRevision int64,7 standby standby keelson.StandbyRequest",
   "keelson.MoveInResponse":
-    "1 source source uint64,2 step step uint64,3 revision revision int64,4 keeps_generations keepsGenerations bool,5 can_reset canReset bool,6 settings settings keelson.MoveInResponse.Settings,7 last last keelson.MoveInResponse.Last",
+    "1 source source uint64,2 step step uint64,3 revision revision int64,4 keeps_generations keepsGenerations bool,5 can_reset canReset bool,6 settings settings keelson.MoveInResponse.Settings,7 last last keelson.MoveInResponse.Last,8 standby standby string",
   "etcdserverpb.ResponseHeader":
     "1 cluster_id clusterId uint64,2 member_id memberId uint64,3 revision revision int64,4 raft_term raftTerm uint64",
   "mvccpb.KeyValue":
@@ -206,6 +206,7 @@ export const messageLayouts: Readonly<Record<string, string>> = {
   "etcdserverpb.DowngradeInfo": "1 enabled enabled bool,2 targetVersion targetVersion string",
   "authpb.UserAddOptions": "1 no_password noPassword bool",
   "authpb.Permission": "1 permType permType enum,2 key key bytes,3 range_end rangeEnd bytes",
+  "keelson.StandbyRequest": "1 action action enum,2 run run string,3 takeovers takeovers uint32",
   "keelson.MoveInResponse.Settings":
     "1 quotas quotas uint32,2 protected_prefixes protectedPrefixes uint32,3 issuers issuers uint32,4 moments moments uint32,5 rollbacks rollbacks uint32,6 backup_destinations backupDestinations uint32,7 has_label hasLabel bool,8 has_setup_file hasSetupFile bool,9 prefix_quotas prefixQuotas keelson.MoveInResponse.PrefixQuota repeated",
   "keelson.MoveInResponse.Last":

@@ -31,7 +31,7 @@ import type {
   TxnResponse,
 } from "../etcd/rpc_pb";
 import { file_etcd_rpc } from "../etcd/rpc_pb";
-import type { MoveInRequest } from "./move_pb";
+import type { MoveBatch_Auth, MoveInRequest, StandbyRequest } from "./move_pb";
 import { file_keelson_move } from "./move_pb";
 import type { Message } from "@bufbuild/protobuf";
 
@@ -41,7 +41,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_command: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24iswoKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSFwoKaXNfcmVzdG9yZRgNIAEoCEgBiAEBEiEKFG1lYXN1cmVkX2F0X3JldmlzaW9uGA4gASgESAKIAQESFAoHc3ViamVjdBgPIAEoCUgDiAEBEicKA3B1dBgQIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0SAASOAoMZGVsZXRlX3JhbmdlGBEgASgLMiAuZXRjZHNlcnZlcnBiLkRlbGV0ZVJhbmdlUmVxdWVzdEgAEicKA3R4bhgSIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5UeG5SZXF1ZXN0SAASNQoKY29tcGFjdGlvbhgTIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5Db21wYWN0aW9uUmVxdWVzdEgAEjYKC2xlYXNlX2dyYW50GBQgASgLMh8uZXRjZHNlcnZlcnBiLkxlYXNlR3JhbnRSZXF1ZXN0SAASLAoMbGVhc2VfcmV2b2tlGBUgASgLMhQua2VlbHNvbi5MZWFzZVJldm9rZUgAEkAKEGxlYXNlX2NoZWNrcG9pbnQYFiABKAsyJC5ldGNkc2VydmVycGIuTGVhc2VDaGVja3BvaW50UmVxdWVzdEgAEisKBWFsYXJtGBcgASgLMhouZXRjZHNlcnZlcnBiLkFsYXJtUmVxdWVzdEgAEjAKDnB1Ymxpc2hfbWVtYmVyGBggASgLMhYua2VlbHNvbi5QdWJsaXNoTWVtYmVySAASMgoPY2x1c3Rlcl92ZXJzaW9uGBkgASgLMhcua2VlbHNvbi5DbHVzdGVyVmVyc2lvbkgAEi4KDXVwZGF0ZV9tZW1iZXIYGiABKAsyFS5rZWVsc29uLlVwZGF0ZU1lbWJlckgAEiMKBGF1dGgYGyABKAsyEy5rZWVsc29uLkF1dGhDaGFuZ2VIABInCgZyZWNvcmQYHCABKAsyFS5rZWVsc29uLlJlY29yZENoYW5nZUgAEioKC25hbWVfbW9tZW50GB0gASgLMhMua2VlbHNvbi5OYW1lTW9tZW50SAASNQoRcHV0X3dpdGhfcm9sbGJhY2sYHiABKAsyGC5rZWVsc29uLlB1dFdpdGhSb2xsYmFja0gAEiwKDGVuZF9yb2xsYmFjaxgfIAEoCzIULmtlZWxzb24uRW5kUm9sbGJhY2tIABIoCgdyZXN0b3JlGCIgASgLMhUua2VlbHNvbi5SZXN0b3JlU3RvcmVIABIlCgVzZXR1cBgjIAEoCzIULmtlZWxzb24uU2V0dXBDaGFuZ2VIABIpCgdtb3ZlX2luGCogASgLMhYua2VlbHNvbi5Nb3ZlSW5SZXF1ZXN0SABCCwoJb3BlcmF0aW9uQg0KC19pc19yZXN0b3JlQhcKFV9tZWFzdXJlZF9hdF9yZXZpc2lvbkIKCghfc3ViamVjdCIaCgxSZXN0b3JlU3RvcmUSCgoCaWQYASABKAkiRQoJUmVxdWVzdElkEhEKCW1lbWJlcl9pZBgBIAEoBhITCgtpbmNhcm5hdGlvbhgCIAEoBBIQCghzZXF1ZW5jZRgDIAEoBCJFCgtMZWFzZVJldm9rZRIKCgJpZBgBIAEoAxIXCg9leHBpcmVkX2luX3Rlcm0YAiABKAQSEQoJaWZfdW51c2VkGAMgASgIIkUKDVB1Ymxpc2hNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEgwKBG5hbWUYAiABKAkSEwoLY2xpZW50X3VybHMYAyADKAkiNAoMVXBkYXRlTWVtYmVyEhEKCW1lbWJlcl9pZBgBIAEoBhIRCglwZWVyX3VybHMYAiADKAkipAYKCkF1dGhDaGFuZ2USMQoGZW5hYmxlGAEgASgLMh8uZXRjZHNlcnZlcnBiLkF1dGhFbmFibGVSZXF1ZXN0SAASMwoHZGlzYWJsZRgCIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoRGlzYWJsZVJlcXVlc3RIABI0Cgh1c2VyX2FkZBgDIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckFkZFJlcXVlc3RIABI6Cgt1c2VyX2RlbGV0ZRgEIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckRlbGV0ZVJlcXVlc3RIABJLChR1c2VyX2NoYW5nZV9wYXNzd29yZBgFIAEoCzIrLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckNoYW5nZVBhc3N3b3JkUmVxdWVzdEgAEkEKD3VzZXJfZ3JhbnRfcm9sZRgGIAEoCzImLmV0Y2RzZXJ2ZXJwYi5BdXRoVXNlckdyYW50Um9sZVJlcXVlc3RIABJDChB1c2VyX3Jldm9rZV9yb2xlGAcgASgLMicuZXRjZHNlcnZlcnBiLkF1dGhVc2VyUmV2b2tlUm9sZVJlcXVlc3RIABI0Cghyb2xlX2FkZBgIIAEoCzIgLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUFkZFJlcXVlc3RIABI6Cgtyb2xlX2RlbGV0ZRgJIAEoCzIjLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZURlbGV0ZVJlcXVlc3RIABJNChVyb2xlX2dyYW50X3Blcm1pc3Npb24YCiABKAsyLC5ldGNkc2VydmVycGIuQXV0aFJvbGVHcmFudFBlcm1pc3Npb25SZXF1ZXN0SAASTwoWcm9sZV9yZXZva2VfcGVybWlzc2lvbhgLIAEoCzItLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZVJldm9rZVBlcm1pc3Npb25SZXF1ZXN0SAASHwoFbG9naW4YDCABKAsyDi5rZWVsc29uLkxvZ2luSAASKgoLdXNlcl9yZXZva2UYDSABKAsyEy5rZWVsc29uLlVzZXJSZXZva2VIAEIICgZjaGFuZ2UiGgoKVXNlclJldm9rZRIMCgRuYW1lGAEgASgJIlEKBUxvZ2luEgwKBG5hbWUYASABKAkSFAoMdG9rZW5fcHJlZml4GAIgASgJEiQKBnN0b3JlZBgDIAEoCzIULmtlZWxzb24uVG9rZW5DaGFuZ2UiVwoLVG9rZW5DaGFuZ2USDgoGZGlnZXN0GAEgASgJEhMKB3JlbmV3ZWQYAiADKARCAhAAEg8KB2xpZmVfbXMYAyABKAQSEgoKZWxhcHNlZF9tcxgEIAEoDSKDAQoMUmVjb3JkQ2hhbmdlEgwKBGtpbmQYASABKAkSDAoEbmFtZRgCIAEoCRISCgV2YWx1ZRgDIAEoCUgAiAEBEhcKCmlmX3ZlcnNpb24YBCABKARIAYgBARIRCglieV9tZW1iZXIYBSABKAhCCAoGX3ZhbHVlQg0KC19pZl92ZXJzaW9uIoYCCgtTZXR1cENoYW5nZRIYChBpZl9hdXRoX3JldmlzaW9uGAEgASgEEhsKBXVzZXJzGAIgAygLMgwuYXV0aHBiLlVzZXISGwoFcm9sZXMYAyADKAsyDC5hdXRocGIuUm9sZRIVCg1kZWxldGVkX3VzZXJzGAQgAygJEhUKDWRlbGV0ZWRfcm9sZXMYBSADKAkSGQoMYXV0aF9lbmFibGVkGAYgASgISACIAQESJgoHcmVjb3JkcxgHIAMoCzIVLmtlZWxzb24uUmVjb3JkQ2hhbmdlEiEKB2lzc3VlcnMYCCABKAsyEC5rZWVsc29uLklzc3VlcnNCDwoNX2F1dGhfZW5hYmxlZCI6CgdJc3N1ZXJzEh0KBGxpc3QYASADKAsyDy5rZWVsc29uLklzc3VlchIQCghyZXZpc2lvbhgCIAEoBCLnAwoGSXNzdWVyEgwKBG5hbWUYASABKAkSCwoDdXJsGAIgASgJEhAKCGF1ZGllbmNlGAMgASgJEiMKBXJ1bGVzGAQgAygLMhQua2VlbHNvbi5Jc3N1ZXIuUnVsZRIZCgxncm91cHNfY2xhaW0YBSABKAlIAIgBARIWCgljbGllbnRfaWQYBiABKAlIAYgBARIfChJjbGllbnRfc2VjcmV0X2ZpbGUYByABKAlIAogBARIeChFjbGllbnRfc2VjcmV0X2VudhgIIAEoCUgDiAEBEhQKB2NhX2ZpbGUYCSABKAlIBIgBARIeChFiZWFyZXJfdG9rZW5fZmlsZRgKIAEoCUgFiAEBEhEKBGtleXMYCyABKAlIBogBARIOCgZzY29wZXMYDCADKAkaRwoEUnVsZRINCgVjbGFpbRgBIAEoCRINCgV2YWx1ZRgCIAEoCRIMCgR1c2VyGAMgASgJEhMKC2FkZGVkX2FmdGVyGAQgASgEQg8KDV9ncm91cHNfY2xhaW1CDAoKX2NsaWVudF9pZEIVChNfY2xpZW50X3NlY3JldF9maWxlQhQKEl9jbGllbnRfc2VjcmV0X2VudkIKCghfY2FfZmlsZUIUChJfYmVhcmVyX3Rva2VuX2ZpbGVCBwoFX2tleXMiTgoKTmFtZU1vbWVudBIMCgRuYW1lGAEgASgJEhAKCHJldmlzaW9uGAIgASgDEg4KBnByZWZpeBgDIAEoDBIQCgh1bnRpbF9tcxgEIAEoAyJ7Cg9QdXRXaXRoUm9sbGJhY2sSJQoDcHV0GAEgASgLMhguZXRjZHNlcnZlcnBiLlB1dFJlcXVlc3QSHAoPaWZfbW9kX3JldmlzaW9uGAIgASgDSACIAQESDwoHc2Vjb25kcxgDIAEoDUISChBfaWZfbW9kX3JldmlzaW9uIkAKC0VuZFJvbGxiYWNrEhAKCHJldmlzaW9uGAEgASgDEgwKBGtlZXAYAiABKAgSEQoJYnlfbWVtYmVyGAMgASgIIjgKDkNsdXN0ZXJWZXJzaW9uEg8KB3ZlcnNpb24YASABKAkSFQoNZmVhdHVyZV9sZXZlbBgCIAEoDSLNBQoKS2VwdFJlc3VsdBImCgNwdXQYASABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuUHV0SAASNwoMZGVsZXRlX3JhbmdlGAIgASgLMh8ua2VlbHNvbi5LZXB0UmVzdWx0LkRlbGV0ZVJhbmdlSAASJgoDdHhuGAMgASgLMhcua2VlbHNvbi5LZXB0UmVzdWx0LlR4bkgAEjUKC2xlYXNlX2dyYW50GAQgASgLMh4ua2VlbHNvbi5LZXB0UmVzdWx0LkxlYXNlR3JhbnRIABI3CgxsZWFzZV9yZXZva2UYBSABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VSZXZva2VIABIyCglvdmVyc2l6ZWQYBiABKAsyHS5rZWVsc29uLktlcHRSZXN1bHQuT3ZlcnNpemVkSAAaTAoDUHV0EhAKCHJldmlzaW9uGAEgASgDEg8KB3ZlcnNpb24YAiABKAMSFQoIcHJldmlvdXMYAyABKAxIAIgBAUILCglfcHJldmlvdXMaQgoLRGVsZXRlUmFuZ2USEAoIcmV2aXNpb24YASABKAMSDwoHZGVsZXRlZBgCIAEoAxIQCghwcmV2aW91cxgDIAMoDBpECgNUeG4SEAoIcmV2aXNpb24YASABKAMSKwoIcmVzcG9uc2UYAiABKAsyGS5ldGNkc2VydmVycGIuVHhuUmVzcG9uc2UaPwoKTGVhc2VHcmFudBIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxITCgt0dGxfc2Vjb25kcxgDIAEoAxo8CgtMZWFzZVJldm9rZRIQCghyZXZpc2lvbhgBIAEoAxIKCgJpZBgCIAEoAxIPCgdkZWxldGVkGAMgASgDGjEKCU92ZXJzaXplZBIQCghyZXZpc2lvbhgBIAEoAxISCgprZXB0X2J5dGVzGAIgASgDQggKBnJlc3VsdGIGcHJvdG8z",
+    "ChVrZWVsc29uL2NvbW1hbmQucHJvdG8SB2tlZWxzb24i3goKB0NvbW1hbmQSDwoHdmVyc2lvbhgBIAEoDRImCgpyZXF1ZXN0X2lkGAIgASgLMhIua2VlbHNvbi5SZXF1ZXN0SWQSDAoEdXNlchgDIAEoCRIVCg1hdXRoX3JldmlzaW9uGAQgASgEEhcKD2lkZW1wb3RlbmN5X2tleRgFIAEoDBIWCg5wcm9wb3NlZF9hdF9tcxgGIAEoAxIUCgxyZXF1ZXN0X2hhc2gYByABKAwSEwoLY2xpZW50X2lwdjQYCCABKAcSFgoOY2xpZW50X2FkZHJlc3MYCSABKAkSFgoOYnlfYWRtaW5fdG9rZW4YCiABKAgSDwoHY29uZmlybRgLIAEoCRIRCglieV9tZW1iZXIYDCABKAgSFwoKaXNfcmVzdG9yZRgNIAEoCEgBiAEBEiEKFG1lYXN1cmVkX2F0X3JldmlzaW9uGA4gASgESAKIAQESFAoHc3ViamVjdBgPIAEoCUgDiAEBEicKA3B1dBgQIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5QdXRSZXF1ZXN0SAASOAoMZGVsZXRlX3JhbmdlGBEgASgLMiAuZXRjZHNlcnZlcnBiLkRlbGV0ZVJhbmdlUmVxdWVzdEgAEicKA3R4bhgSIAEoCzIYLmV0Y2RzZXJ2ZXJwYi5UeG5SZXF1ZXN0SAASNQoKY29tcGFjdGlvbhgTIAEoCzIfLmV0Y2RzZXJ2ZXJwYi5Db21wYWN0aW9uUmVxdWVzdEgAEjYKC2xlYXNlX2dyYW50GBQgASgLMh8uZXRjZHNlcnZlcnBiLkxlYXNlR3JhbnRSZXF1ZXN0SAASLAoMbGVhc2VfcmV2b2tlGBUgASgLMhQua2VlbHNvbi5MZWFzZVJldm9rZUgAEkAKEGxlYXNlX2NoZWNrcG9pbnQYFiABKAsyJC5ldGNkc2VydmVycGIuTGVhc2VDaGVja3BvaW50UmVxdWVzdEgAEisKBWFsYXJtGBcgASgLMhouZXRjZHNlcnZlcnBiLkFsYXJtUmVxdWVzdEgAEjAKDnB1Ymxpc2hfbWVtYmVyGBggASgLMhYua2VlbHNvbi5QdWJsaXNoTWVtYmVySAASMgoPY2x1c3Rlcl92ZXJzaW9uGBkgASgLMhcua2VlbHNvbi5DbHVzdGVyVmVyc2lvbkgAEi4KDXVwZGF0ZV9tZW1iZXIYGiABKAsyFS5rZWVsc29uLlVwZGF0ZU1lbWJlckgAEiMKBGF1dGgYGyABKAsyEy5rZWVsc29uLkF1dGhDaGFuZ2VIABInCgZyZWNvcmQYHCABKAsyFS5rZWVsc29uLlJlY29yZENoYW5nZUgAEioKC25hbWVfbW9tZW50GB0gASgLMhMua2VlbHNvbi5OYW1lTW9tZW50SAASNQoRcHV0X3dpdGhfcm9sbGJhY2sYHiABKAsyGC5rZWVsc29uLlB1dFdpdGhSb2xsYmFja0gAEiwKDGVuZF9yb2xsYmFjaxgfIAEoCzIULmtlZWxzb24uRW5kUm9sbGJhY2tIABIoCgdyZXN0b3JlGCIgASgLMhUua2VlbHNvbi5SZXN0b3JlU3RvcmVIABIlCgVzZXR1cBgjIAEoCzIULmtlZWxzb24uU2V0dXBDaGFuZ2VIABIpCgdtb3ZlX2luGCogASgLMhYua2VlbHNvbi5Nb3ZlSW5SZXF1ZXN0SAASKQoHc3RhbmRieRgrIAEoCzIWLmtlZWxzb24uU3RhbmRieUNoYW5nZUgAQgsKCW9wZXJhdGlvbkINCgtfaXNfcmVzdG9yZUIXChVfbWVhc3VyZWRfYXRfcmV2aXNpb25CCgoIX3N1YmplY3Qi/gIKDVN0YW5kYnlDaGFuZ2USDwoFYmVnaW4YASABKAhIABIzCghmaW5kaW5ncxgCIAEoCzIfLmtlZWxzb24uU3RhbmRieUNoYW5nZS5GaW5kaW5nc0gAEhwKEmNvbmZpcm1lZF91bnRpbF9tcxgDIAEoA0gAEiwKCXRha2Vfb3ZlchgEIAEoCzIXLmtlZWxzb24uU3RhbmRieVJlcXVlc3RIABIPCgVyZW5ldxgFIAEoCUgAEhAKBnJlc3VtZRgGIAEoCUgAEjEKB3JlbGVhc2UYByABKAsyHi5rZWVsc29uLlN0YW5kYnlDaGFuZ2UuUmVsZWFzZUgAGj8KCEZpbmRpbmdzEgwKBGpzb24YASABKAkSJQoEYXV0aBgCIAEoCzIXLmtlZWxzb24uTW92ZUJhdGNoLkF1dGgaOgoHUmVsZWFzZRILCgNydW4YASABKAkSEAoIcmV2aXNpb24YAiABKAMSEAoIc25hcHNob3QYAyABKAlCCAoGY2hhbmdlIhoKDFJlc3RvcmVTdG9yZRIKCgJpZBgBIAEoCSJFCglSZXF1ZXN0SWQSEQoJbWVtYmVyX2lkGAEgASgGEhMKC2luY2FybmF0aW9uGAIgASgEEhAKCHNlcXVlbmNlGAMgASgEIkUKC0xlYXNlUmV2b2tlEgoKAmlkGAEgASgDEhcKD2V4cGlyZWRfaW5fdGVybRgCIAEoBBIRCglpZl91bnVzZWQYAyABKAgiRQoNUHVibGlzaE1lbWJlchIRCgltZW1iZXJfaWQYASABKAYSDAoEbmFtZRgCIAEoCRITCgtjbGllbnRfdXJscxgDIAMoCSI0CgxVcGRhdGVNZW1iZXISEQoJbWVtYmVyX2lkGAEgASgGEhEKCXBlZXJfdXJscxgCIAMoCSKkBgoKQXV0aENoYW5nZRIxCgZlbmFibGUYASABKAsyHy5ldGNkc2VydmVycGIuQXV0aEVuYWJsZVJlcXVlc3RIABIzCgdkaXNhYmxlGAIgASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhEaXNhYmxlUmVxdWVzdEgAEjQKCHVzZXJfYWRkGAMgASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhVc2VyQWRkUmVxdWVzdEgAEjoKC3VzZXJfZGVsZXRlGAQgASgLMiMuZXRjZHNlcnZlcnBiLkF1dGhVc2VyRGVsZXRlUmVxdWVzdEgAEksKFHVzZXJfY2hhbmdlX3Bhc3N3b3JkGAUgASgLMisuZXRjZHNlcnZlcnBiLkF1dGhVc2VyQ2hhbmdlUGFzc3dvcmRSZXF1ZXN0SAASQQoPdXNlcl9ncmFudF9yb2xlGAYgASgLMiYuZXRjZHNlcnZlcnBiLkF1dGhVc2VyR3JhbnRSb2xlUmVxdWVzdEgAEkMKEHVzZXJfcmV2b2tlX3JvbGUYByABKAsyJy5ldGNkc2VydmVycGIuQXV0aFVzZXJSZXZva2VSb2xlUmVxdWVzdEgAEjQKCHJvbGVfYWRkGAggASgLMiAuZXRjZHNlcnZlcnBiLkF1dGhSb2xlQWRkUmVxdWVzdEgAEjoKC3JvbGVfZGVsZXRlGAkgASgLMiMuZXRjZHNlcnZlcnBiLkF1dGhSb2xlRGVsZXRlUmVxdWVzdEgAEk0KFXJvbGVfZ3JhbnRfcGVybWlzc2lvbhgKIAEoCzIsLmV0Y2RzZXJ2ZXJwYi5BdXRoUm9sZUdyYW50UGVybWlzc2lvblJlcXVlc3RIABJPChZyb2xlX3Jldm9rZV9wZXJtaXNzaW9uGAsgASgLMi0uZXRjZHNlcnZlcnBiLkF1dGhSb2xlUmV2b2tlUGVybWlzc2lvblJlcXVlc3RIABIfCgVsb2dpbhgMIAEoCzIOLmtlZWxzb24uTG9naW5IABIqCgt1c2VyX3Jldm9rZRgNIAEoCzITLmtlZWxzb24uVXNlclJldm9rZUgAQggKBmNoYW5nZSIaCgpVc2VyUmV2b2tlEgwKBG5hbWUYASABKAkiUQoFTG9naW4SDAoEbmFtZRgBIAEoCRIUCgx0b2tlbl9wcmVmaXgYAiABKAkSJAoGc3RvcmVkGAMgASgLMhQua2VlbHNvbi5Ub2tlbkNoYW5nZSJXCgtUb2tlbkNoYW5nZRIOCgZkaWdlc3QYASABKAkSEwoHcmVuZXdlZBgCIAMoBEICEAASDwoHbGlmZV9tcxgDIAEoBBISCgplbGFwc2VkX21zGAQgASgNIoMBCgxSZWNvcmRDaGFuZ2USDAoEa2luZBgBIAEoCRIMCgRuYW1lGAIgASgJEhIKBXZhbHVlGAMgASgJSACIAQESFwoKaWZfdmVyc2lvbhgEIAEoBEgBiAEBEhEKCWJ5X21lbWJlchgFIAEoCEIICgZfdmFsdWVCDQoLX2lmX3ZlcnNpb24ihgIKC1NldHVwQ2hhbmdlEhgKEGlmX2F1dGhfcmV2aXNpb24YASABKAQSGwoFdXNlcnMYAiADKAsyDC5hdXRocGIuVXNlchIbCgVyb2xlcxgDIAMoCzIMLmF1dGhwYi5Sb2xlEhUKDWRlbGV0ZWRfdXNlcnMYBCADKAkSFQoNZGVsZXRlZF9yb2xlcxgFIAMoCRIZCgxhdXRoX2VuYWJsZWQYBiABKAhIAIgBARImCgdyZWNvcmRzGAcgAygLMhUua2VlbHNvbi5SZWNvcmRDaGFuZ2USIQoHaXNzdWVycxgIIAEoCzIQLmtlZWxzb24uSXNzdWVyc0IPCg1fYXV0aF9lbmFibGVkIjoKB0lzc3VlcnMSHQoEbGlzdBgBIAMoCzIPLmtlZWxzb24uSXNzdWVyEhAKCHJldmlzaW9uGAIgASgEIucDCgZJc3N1ZXISDAoEbmFtZRgBIAEoCRILCgN1cmwYAiABKAkSEAoIYXVkaWVuY2UYAyABKAkSIwoFcnVsZXMYBCADKAsyFC5rZWVsc29uLklzc3Vlci5SdWxlEhkKDGdyb3Vwc19jbGFpbRgFIAEoCUgAiAEBEhYKCWNsaWVudF9pZBgGIAEoCUgBiAEBEh8KEmNsaWVudF9zZWNyZXRfZmlsZRgHIAEoCUgCiAEBEh4KEWNsaWVudF9zZWNyZXRfZW52GAggASgJSAOIAQESFAoHY2FfZmlsZRgJIAEoCUgEiAEBEh4KEWJlYXJlcl90b2tlbl9maWxlGAogASgJSAWIAQESEQoEa2V5cxgLIAEoCUgGiAEBEg4KBnNjb3BlcxgMIAMoCRpHCgRSdWxlEg0KBWNsYWltGAEgASgJEg0KBXZhbHVlGAIgASgJEgwKBHVzZXIYAyABKAkSEwoLYWRkZWRfYWZ0ZXIYBCABKARCDwoNX2dyb3Vwc19jbGFpbUIMCgpfY2xpZW50X2lkQhUKE19jbGllbnRfc2VjcmV0X2ZpbGVCFAoSX2NsaWVudF9zZWNyZXRfZW52QgoKCF9jYV9maWxlQhQKEl9iZWFyZXJfdG9rZW5fZmlsZUIHCgVfa2V5cyJOCgpOYW1lTW9tZW50EgwKBG5hbWUYASABKAkSEAoIcmV2aXNpb24YAiABKAMSDgoGcHJlZml4GAMgASgMEhAKCHVudGlsX21zGAQgASgDInsKD1B1dFdpdGhSb2xsYmFjaxIlCgNwdXQYASABKAsyGC5ldGNkc2VydmVycGIuUHV0UmVxdWVzdBIcCg9pZl9tb2RfcmV2aXNpb24YAiABKANIAIgBARIPCgdzZWNvbmRzGAMgASgNQhIKEF9pZl9tb2RfcmV2aXNpb24iQAoLRW5kUm9sbGJhY2sSEAoIcmV2aXNpb24YASABKAMSDAoEa2VlcBgCIAEoCBIRCglieV9tZW1iZXIYAyABKAgiOAoOQ2x1c3RlclZlcnNpb24SDwoHdmVyc2lvbhgBIAEoCRIVCg1mZWF0dXJlX2xldmVsGAIgASgNIs0FCgpLZXB0UmVzdWx0EiYKA3B1dBgBIAEoCzIXLmtlZWxzb24uS2VwdFJlc3VsdC5QdXRIABI3CgxkZWxldGVfcmFuZ2UYAiABKAsyHy5rZWVsc29uLktlcHRSZXN1bHQuRGVsZXRlUmFuZ2VIABImCgN0eG4YAyABKAsyFy5rZWVsc29uLktlcHRSZXN1bHQuVHhuSAASNQoLbGVhc2VfZ3JhbnQYBCABKAsyHi5rZWVsc29uLktlcHRSZXN1bHQuTGVhc2VHcmFudEgAEjcKDGxlYXNlX3Jldm9rZRgFIAEoCzIfLmtlZWxzb24uS2VwdFJlc3VsdC5MZWFzZVJldm9rZUgAEjIKCW92ZXJzaXplZBgGIAEoCzIdLmtlZWxzb24uS2VwdFJlc3VsdC5PdmVyc2l6ZWRIABpMCgNQdXQSEAoIcmV2aXNpb24YASABKAMSDwoHdmVyc2lvbhgCIAEoAxIVCghwcmV2aW91cxgDIAEoDEgAiAEBQgsKCV9wcmV2aW91cxpCCgtEZWxldGVSYW5nZRIQCghyZXZpc2lvbhgBIAEoAxIPCgdkZWxldGVkGAIgASgDEhAKCHByZXZpb3VzGAMgAygMGkQKA1R4bhIQCghyZXZpc2lvbhgBIAEoAxIrCghyZXNwb25zZRgCIAEoCzIZLmV0Y2RzZXJ2ZXJwYi5UeG5SZXNwb25zZRo/CgpMZWFzZUdyYW50EhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEhMKC3R0bF9zZWNvbmRzGAMgASgDGjwKC0xlYXNlUmV2b2tlEhAKCHJldmlzaW9uGAEgASgDEgoKAmlkGAIgASgDEg8KB2RlbGV0ZWQYAyABKAMaMQoJT3ZlcnNpemVkEhAKCHJldmlzaW9uGAEgASgDEhIKCmtlcHRfYnl0ZXMYAiABKANCCAoGcmVzdWx0YgZwcm90bzM",
     [file_etcd_auth, file_etcd_rpc, file_keelson_move],
   );
 
@@ -287,6 +287,13 @@ export type Command = Message<"keelson.Command"> & {
         value: MoveInRequest;
         case: "moveIn";
       }
+    | {
+        /**
+         * @generated from field: keelson.StandbyChange standby = 43;
+         */
+        value: StandbyChange;
+        case: "standby";
+      }
     | { case: undefined; value?: undefined };
 };
 
@@ -295,6 +302,139 @@ export type Command = Message<"keelson.Command"> & {
  * Use `create(CommandSchema)` to create a new message.
  */
 export const CommandSchema: GenMessage<Command> = /*@__PURE__*/ messageDesc(file_keelson_command, 0);
+
+/**
+ * From feature level 8 on: a change of a standby cluster's record (state/standby/apply.ts).
+ *
+ * @generated from message keelson.StandbyChange
+ */
+export type StandbyChange = Message<"keelson.StandbyChange"> & {
+  /**
+   * @generated from oneof keelson.StandbyChange.change
+   */
+  change:
+    | {
+        /**
+         * @generated from field: bool begin = 1;
+         */
+        value: boolean;
+        case: "begin";
+      }
+    | {
+        /**
+         * @generated from field: keelson.StandbyChange.Findings findings = 2;
+         */
+        value: StandbyChange_Findings;
+        case: "findings";
+      }
+    | {
+        /**
+         * The store has every write that the source had acknowledged by this log time.
+         *
+         * @generated from field: int64 confirmed_until_ms = 3;
+         */
+        value: bigint;
+        case: "confirmedUntilMs";
+      }
+    | {
+        /**
+         * @generated from field: keelson.StandbyRequest take_over = 4;
+         */
+        value: StandbyRequest;
+        case: "takeOver";
+      }
+    | {
+        /**
+         * These two have the id of the run that has taken over.
+         *
+         * @generated from field: string renew = 5;
+         */
+        value: string;
+        case: "renew";
+      }
+    | {
+        /**
+         * @generated from field: string resume = 6;
+         */
+        value: string;
+        case: "resume";
+      }
+    | {
+        /**
+         * @generated from field: keelson.StandbyChange.Release release = 7;
+         */
+        value: StandbyChange_Release;
+        case: "release";
+      }
+    | { case: undefined; value?: undefined };
+};
+
+/**
+ * Describes the message keelson.StandbyChange.
+ * Use `create(StandbyChangeSchema)` to create a new message.
+ */
+export const StandbyChangeSchema: GenMessage<StandbyChange> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 1);
+
+/**
+ * @generated from message keelson.StandbyChange.Findings
+ */
+export type StandbyChange_Findings = Message<"keelson.StandbyChange.Findings"> & {
+  /**
+   * The fields of the record to replace.
+   *
+   * @generated from field: string json = 1;
+   */
+  json: string;
+
+  /**
+   * Replaces all users and roles.
+   *
+   * @generated from field: keelson.MoveBatch.Auth auth = 2;
+   */
+  auth?: MoveBatch_Auth | undefined;
+};
+
+/**
+ * Describes the message keelson.StandbyChange.Findings.
+ * Use `create(StandbyChange_FindingsSchema)` to create a new message.
+ */
+export const StandbyChange_FindingsSchema: GenMessage<StandbyChange_Findings> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 1, 0);
+
+/**
+ * @generated from message keelson.StandbyChange.Release
+ */
+export type StandbyChange_Release = Message<"keelson.StandbyChange.Release"> & {
+  /**
+   * @generated from field: string run = 1;
+   */
+  run: string;
+
+  /**
+   * The new revision, at which the store is also compacted.
+   *
+   * @generated from field: int64 revision = 2;
+   */
+  revision: bigint;
+
+  /**
+   * The name of the snapshot that has the history.
+   *
+   * @generated from field: string snapshot = 3;
+   */
+  snapshot: string;
+};
+
+/**
+ * Describes the message keelson.StandbyChange.Release.
+ * Use `create(StandbyChange_ReleaseSchema)` to create a new message.
+ */
+export const StandbyChange_ReleaseSchema: GenMessage<StandbyChange_Release> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_command, 1, 1);
 
 /**
  * Replaces the store with the staged file of the restore that has this id (state/restore/restores.ts).
@@ -314,7 +454,7 @@ export type RestoreStore = Message<"keelson.RestoreStore"> & {
  */
 export const RestoreStoreSchema: GenMessage<RestoreStore> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 1);
+  messageDesc(file_keelson_command, 2);
 
 /**
  * @generated from message keelson.RequestId
@@ -340,7 +480,7 @@ export type RequestId = Message<"keelson.RequestId"> & {
  * Describes the message keelson.RequestId.
  * Use `create(RequestIdSchema)` to create a new message.
  */
-export const RequestIdSchema: GenMessage<RequestId> = /*@__PURE__*/ messageDesc(file_keelson_command, 2);
+export const RequestIdSchema: GenMessage<RequestId> = /*@__PURE__*/ messageDesc(file_keelson_command, 3);
 
 /**
  * @generated from message keelson.LeaseRevoke
@@ -371,7 +511,7 @@ export type LeaseRevoke = Message<"keelson.LeaseRevoke"> & {
  * Describes the message keelson.LeaseRevoke.
  * Use `create(LeaseRevokeSchema)` to create a new message.
  */
-export const LeaseRevokeSchema: GenMessage<LeaseRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 3);
+export const LeaseRevokeSchema: GenMessage<LeaseRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 4);
 
 /**
  * Sent by a member after its start, to tell the cluster its name and client addresses.
@@ -401,7 +541,7 @@ export type PublishMember = Message<"keelson.PublishMember"> & {
  */
 export const PublishMemberSchema: GenMessage<PublishMember> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 4);
+  messageDesc(file_keelson_command, 5);
 
 /**
  * Changes the peer addresses of a member, as an operator has asked for.
@@ -426,7 +566,7 @@ export type UpdateMember = Message<"keelson.UpdateMember"> & {
  */
 export const UpdateMemberSchema: GenMessage<UpdateMember> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 5);
+  messageDesc(file_keelson_command, 6);
 
 /**
  * A change of users, roles and permissions, or a login. Passwords are hashed before they get here.
@@ -536,7 +676,7 @@ export type AuthChange = Message<"keelson.AuthChange"> & {
  * Describes the message keelson.AuthChange.
  * Use `create(AuthChangeSchema)` to create a new message.
  */
-export const AuthChangeSchema: GenMessage<AuthChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 6);
+export const AuthChangeSchema: GenMessage<AuthChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 7);
 
 /**
  * Ends a user's logins, and starts a new generation of their certificates. From feature level 7.
@@ -554,7 +694,7 @@ export type UserRevoke = Message<"keelson.UserRevoke"> & {
  * Describes the message keelson.UserRevoke.
  * Use `create(UserRevokeSchema)` to create a new message.
  */
-export const UserRevokeSchema: GenMessage<UserRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 7);
+export const UserRevokeSchema: GenMessage<UserRevoke> = /*@__PURE__*/ messageDesc(file_keelson_command, 8);
 
 /**
  * A login whose password was verified. Each member derives the same token from token_prefix and the entry's index.
@@ -584,7 +724,7 @@ export type Login = Message<"keelson.Login"> & {
  * Describes the message keelson.Login.
  * Use `create(LoginSchema)` to create a new message.
  */
-export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 8);
+export const LoginSchema: GenMessage<Login> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
 
 /**
  * A change of the tokens that are stored in the replicated state.
@@ -625,7 +765,7 @@ export type TokenChange = Message<"keelson.TokenChange"> & {
  * Describes the message keelson.TokenChange.
  * Use `create(TokenChangeSchema)` to create a new message.
  */
-export const TokenChangeSchema: GenMessage<TokenChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 9);
+export const TokenChangeSchema: GenMessage<TokenChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 10);
 
 /**
  * Puts or deletes a record: replicated cluster metadata that is stored outside the keyspace.
@@ -671,7 +811,7 @@ export type RecordChange = Message<"keelson.RecordChange"> & {
  */
 export const RecordChangeSchema: GenMessage<RecordChange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 10);
+  messageDesc(file_keelson_command, 11);
 
 /**
  * The changes of one "keelson apply". All of them take effect, or none. From feature level 5 on.
@@ -732,7 +872,7 @@ export type SetupChange = Message<"keelson.SetupChange"> & {
  * Describes the message keelson.SetupChange.
  * Use `create(SetupChangeSchema)` to create a new message.
  */
-export const SetupChangeSchema: GenMessage<SetupChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 11);
+export const SetupChangeSchema: GenMessage<SetupChange> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
 
 /**
  * @generated from message keelson.Issuers
@@ -755,7 +895,7 @@ export type Issuers = Message<"keelson.Issuers"> & {
  * Describes the message keelson.Issuers.
  * Use `create(IssuersSchema)` to create a new message.
  */
-export const IssuersSchema: GenMessage<Issuers> = /*@__PURE__*/ messageDesc(file_keelson_command, 12);
+export const IssuersSchema: GenMessage<Issuers> = /*@__PURE__*/ messageDesc(file_keelson_command, 13);
 
 /**
  * An OpenID Connect provider whose tokens are accepted. Files and variables are read on each member.
@@ -836,7 +976,7 @@ export type Issuer = Message<"keelson.Issuer"> & {
  * Describes the message keelson.Issuer.
  * Use `create(IssuerSchema)` to create a new message.
  */
-export const IssuerSchema: GenMessage<Issuer> = /*@__PURE__*/ messageDesc(file_keelson_command, 13);
+export const IssuerSchema: GenMessage<Issuer> = /*@__PURE__*/ messageDesc(file_keelson_command, 14);
 
 /**
  * @generated from message keelson.Issuer.Rule
@@ -873,7 +1013,7 @@ export type Issuer_Rule = Message<"keelson.Issuer.Rule"> & {
  */
 export const Issuer_RuleSchema: GenMessage<Issuer_Rule> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 13, 0);
+  messageDesc(file_keelson_command, 14, 0);
 
 /**
  * Names a revision, and keeps its keys under prefix readable until until_ms, even after compaction.
@@ -908,7 +1048,7 @@ export type NameMoment = Message<"keelson.NameMoment"> & {
  * Describes the message keelson.NameMoment.
  * Use `create(NameMomentSchema)` to create a new message.
  */
-export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 14);
+export const NameMomentSchema: GenMessage<NameMoment> = /*@__PURE__*/ messageDesc(file_keelson_command, 15);
 
 /**
  * A put that is rolled back after some time, unless it is confirmed.
@@ -940,7 +1080,7 @@ export type PutWithRollback = Message<"keelson.PutWithRollback"> & {
  */
 export const PutWithRollbackSchema: GenMessage<PutWithRollback> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 15);
+  messageDesc(file_keelson_command, 16);
 
 /**
  * Confirms the PutWithRollback of this revision, or rolls it back.
@@ -970,7 +1110,7 @@ export type EndRollback = Message<"keelson.EndRollback"> & {
  * Describes the message keelson.EndRollback.
  * Use `create(EndRollbackSchema)` to create a new message.
  */
-export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 16);
+export const EndRollbackSchema: GenMessage<EndRollback> = /*@__PURE__*/ messageDesc(file_keelson_command, 17);
 
 /**
  * @generated from message keelson.ClusterVersion
@@ -995,7 +1135,7 @@ export type ClusterVersion = Message<"keelson.ClusterVersion"> & {
  */
 export const ClusterVersionSchema: GenMessage<ClusterVersion> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 17);
+  messageDesc(file_keelson_command, 18);
 
 /**
  * The result of a write with an idempotency key, stored to answer the same request again. Records are encoded
@@ -1059,7 +1199,7 @@ export type KeptResult = Message<"keelson.KeptResult"> & {
  * Describes the message keelson.KeptResult.
  * Use `create(KeptResultSchema)` to create a new message.
  */
-export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 18);
+export const KeptResultSchema: GenMessage<KeptResult> = /*@__PURE__*/ messageDesc(file_keelson_command, 19);
 
 /**
  * @generated from message keelson.KeptResult.Put
@@ -1087,7 +1227,7 @@ export type KeptResult_Put = Message<"keelson.KeptResult.Put"> & {
  */
 export const KeptResult_PutSchema: GenMessage<KeptResult_Put> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 0);
+  messageDesc(file_keelson_command, 19, 0);
 
 /**
  * @generated from message keelson.KeptResult.DeleteRange
@@ -1115,7 +1255,7 @@ export type KeptResult_DeleteRange = Message<"keelson.KeptResult.DeleteRange"> &
  */
 export const KeptResult_DeleteRangeSchema: GenMessage<KeptResult_DeleteRange> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 1);
+  messageDesc(file_keelson_command, 19, 1);
 
 /**
  * @generated from message keelson.KeptResult.Txn
@@ -1138,7 +1278,7 @@ export type KeptResult_Txn = Message<"keelson.KeptResult.Txn"> & {
  */
 export const KeptResult_TxnSchema: GenMessage<KeptResult_Txn> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 2);
+  messageDesc(file_keelson_command, 19, 2);
 
 /**
  * @generated from message keelson.KeptResult.LeaseGrant
@@ -1166,7 +1306,7 @@ export type KeptResult_LeaseGrant = Message<"keelson.KeptResult.LeaseGrant"> & {
  */
 export const KeptResult_LeaseGrantSchema: GenMessage<KeptResult_LeaseGrant> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 3);
+  messageDesc(file_keelson_command, 19, 3);
 
 /**
  * @generated from message keelson.KeptResult.LeaseRevoke
@@ -1194,7 +1334,7 @@ export type KeptResult_LeaseRevoke = Message<"keelson.KeptResult.LeaseRevoke"> &
  */
 export const KeptResult_LeaseRevokeSchema: GenMessage<KeptResult_LeaseRevoke> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 4);
+  messageDesc(file_keelson_command, 19, 4);
 
 /**
  * A command below feature level 5 was applied, but its response was too large to store.
@@ -1221,4 +1361,4 @@ export type KeptResult_Oversized = Message<"keelson.KeptResult.Oversized"> & {
  */
 export const KeptResult_OversizedSchema: GenMessage<KeptResult_Oversized> =
   /*@__PURE__*/
-  messageDesc(file_keelson_command, 18, 5);
+  messageDesc(file_keelson_command, 19, 5);

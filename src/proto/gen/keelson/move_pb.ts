@@ -4,8 +4,8 @@
 
 // How `keelson migrate` brings the history of another store into a running cluster, with its revisions.
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Role, User } from "../etcd/auth_pb";
 import { file_etcd_auth } from "../etcd/auth_pb";
 import type { Message } from "@bufbuild/protobuf";
@@ -16,7 +16,7 @@ import type { Message } from "@bufbuild/protobuf";
 export const file_keelson_move: GenFile =
   /*@__PURE__*/
   fileDesc(
-    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24ieAoNTW92ZUluUmVxdWVzdBIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIMCgRkYXRhGAMgASgMEgwKBHBhcnQYBCABKA0SEAoIaGFzX21vcmUYBSABKAgSGwoTcmVzZXRfZnJvbV9yZXZpc2lvbhgGIAEoAyLDBAoOTW92ZUluUmVzcG9uc2USDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSEAoIcmV2aXNpb24YAyABKAMSGQoRa2VlcHNfZ2VuZXJhdGlvbnMYBCABKAgSEQoJY2FuX3Jlc2V0GAUgASgIEjIKCHNldHRpbmdzGAYgASgLMiAua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5TZXR0aW5ncxIqCgRsYXN0GAcgASgLMhwua2VlbHNvbi5Nb3ZlSW5SZXNwb25zZS5MYXN0Gu8BCghTZXR0aW5ncxIOCgZxdW90YXMYASABKA0SGgoScHJvdGVjdGVkX3ByZWZpeGVzGAIgASgNEg8KB2lzc3VlcnMYAyABKA0SDwoHbW9tZW50cxgEIAEoDRIRCglyb2xsYmFja3MYBSABKA0SGwoTYmFja3VwX2Rlc3RpbmF0aW9ucxgGIAEoDRIRCgloYXNfbGFiZWwYByABKAgSFgoOaGFzX3NldHVwX2ZpbGUYCCABKAgSOgoNcHJlZml4X3F1b3RhcxgJIAMoCzIjLmtlZWxzb24uTW92ZUluUmVzcG9uc2UuUHJlZml4UXVvdGEaOAoLUHJlZml4UXVvdGESDgoGcHJlZml4GAEgASgMEgwKBHVuaXQYAiABKAkSCwoDbWF4GAMgASgEGkcKBExhc3QSDgoGc291cmNlGAEgASgEEhUKDWF1dGhfcmV2aXNpb24YAiABKAQSGAoQaGFzX3NvdXJjZV91c2VycxgDIAEoCCLUAwoJTW92ZUJhdGNoEhUKDWZyb21fcmV2aXNpb24YASABKAMSEAoIcmV2aXNpb24YAiABKAMSGgoSY29tcGFjdGVkX3JldmlzaW9uGAMgASgDEg8KB3JlY29yZHMYBCADKAwSDAoEc3VicxgFIAMoDRINCgVidW1wcxgGIAMoAxIoCgZsZWFzZXMYByADKAsyGC5rZWVsc29uLk1vdmVCYXRjaC5MZWFzZRIlCgRhdXRoGAggASgLMhcua2VlbHNvbi5Nb3ZlQmF0Y2guQXV0aBIPCgdpc19sYXN0GAkgASgIGigKBUxlYXNlEgoKAmlkGAEgASgDEhMKC3R0bF9zZWNvbmRzGAIgASgDGi4KCkdlbmVyYXRpb24SDAoEdXNlchgBIAEoCRISCgpnZW5lcmF0aW9uGAIgASgEGpcBCgRBdXRoEg8KB2VuYWJsZWQYASABKAgSEAoIcmV2aXNpb24YAiABKAQSGwoFdXNlcnMYAyADKAsyDC5hdXRocGIuVXNlchIbCgVyb2xlcxgEIAMoCzIMLmF1dGhwYi5Sb2xlEjIKC2dlbmVyYXRpb25zGAUgAygLMh0ua2VlbHNvbi5Nb3ZlQmF0Y2guR2VuZXJhdGlvbjJDCgRNb3ZlEjsKBk1vdmVJbhIWLmtlZWxzb24uTW92ZUluUmVxdWVzdBoXLmtlZWxzb24uTW92ZUluUmVzcG9uc2UiAGIGcHJvdG8z",
+    "ChJrZWVsc29uL21vdmUucHJvdG8SB2tlZWxzb24iogEKDU1vdmVJblJlcXVlc3QSDgoGc291cmNlGAEgASgEEgwKBHN0ZXAYAiABKAQSDAoEZGF0YRgDIAEoDBIMCgRwYXJ0GAQgASgNEhAKCGhhc19tb3JlGAUgASgIEhsKE3Jlc2V0X2Zyb21fcmV2aXNpb24YBiABKAMSKAoHc3RhbmRieRgHIAEoCzIXLmtlZWxzb24uU3RhbmRieVJlcXVlc3QinQEKDlN0YW5kYnlSZXF1ZXN0Ei4KBmFjdGlvbhgBIAEoDjIeLmtlZWxzb24uU3RhbmRieVJlcXVlc3QuQWN0aW9uEgsKA3J1bhgCIAEoCRIRCgl0YWtlb3ZlcnMYAyABKA0iOwoGQWN0aW9uEg0KCVRBS0VfT1ZFUhAAEgkKBVJFTkVXEAESCgoGUkVTVU1FEAISCwoHUkVMRUFTRRADItQECg5Nb3ZlSW5SZXNwb25zZRIOCgZzb3VyY2UYASABKAQSDAoEc3RlcBgCIAEoBBIQCghyZXZpc2lvbhgDIAEoAxIZChFrZWVwc19nZW5lcmF0aW9ucxgEIAEoCBIRCgljYW5fcmVzZXQYBSABKAgSMgoIc2V0dGluZ3MYBiABKAsyIC5rZWVsc29uLk1vdmVJblJlc3BvbnNlLlNldHRpbmdzEioKBGxhc3QYByABKAsyHC5rZWVsc29uLk1vdmVJblJlc3BvbnNlLkxhc3QSDwoHc3RhbmRieRgIIAEoCRrvAQoIU2V0dGluZ3MSDgoGcXVvdGFzGAEgASgNEhoKEnByb3RlY3RlZF9wcmVmaXhlcxgCIAEoDRIPCgdpc3N1ZXJzGAMgASgNEg8KB21vbWVudHMYBCABKA0SEQoJcm9sbGJhY2tzGAUgASgNEhsKE2JhY2t1cF9kZXN0aW5hdGlvbnMYBiABKA0SEQoJaGFzX2xhYmVsGAcgASgIEhYKDmhhc19zZXR1cF9maWxlGAggASgIEjoKDXByZWZpeF9xdW90YXMYCSADKAsyIy5rZWVsc29uLk1vdmVJblJlc3BvbnNlLlByZWZpeFF1b3RhGjgKC1ByZWZpeFF1b3RhEg4KBnByZWZpeBgBIAEoDBIMCgR1bml0GAIgASgJEgsKA21heBgDIAEoBBpHCgRMYXN0Eg4KBnNvdXJjZRgBIAEoBBIVCg1hdXRoX3JldmlzaW9uGAIgASgEEhgKEGhhc19zb3VyY2VfdXNlcnMYAyABKAgi1AMKCU1vdmVCYXRjaBIVCg1mcm9tX3JldmlzaW9uGAEgASgDEhAKCHJldmlzaW9uGAIgASgDEhoKEmNvbXBhY3RlZF9yZXZpc2lvbhgDIAEoAxIPCgdyZWNvcmRzGAQgAygMEgwKBHN1YnMYBSADKA0SDQoFYnVtcHMYBiADKAMSKAoGbGVhc2VzGAcgAygLMhgua2VlbHNvbi5Nb3ZlQmF0Y2guTGVhc2USJQoEYXV0aBgIIAEoCzIXLmtlZWxzb24uTW92ZUJhdGNoLkF1dGgSDwoHaXNfbGFzdBgJIAEoCBooCgVMZWFzZRIKCgJpZBgBIAEoAxITCgt0dGxfc2Vjb25kcxgCIAEoAxouCgpHZW5lcmF0aW9uEgwKBHVzZXIYASABKAkSEgoKZ2VuZXJhdGlvbhgCIAEoBBqXAQoEQXV0aBIPCgdlbmFibGVkGAEgASgIEhAKCHJldmlzaW9uGAIgASgEEhsKBXVzZXJzGAMgAygLMgwuYXV0aHBiLlVzZXISGwoFcm9sZXMYBCADKAsyDC5hdXRocGIuUm9sZRIyCgtnZW5lcmF0aW9ucxgFIAMoCzIdLmtlZWxzb24uTW92ZUJhdGNoLkdlbmVyYXRpb24yQwoETW92ZRI7CgZNb3ZlSW4SFi5rZWVsc29uLk1vdmVJblJlcXVlc3QaFy5rZWVsc29uLk1vdmVJblJlc3BvbnNlIgBiBnByb3RvMw",
     [file_etcd_auth],
   );
 
@@ -64,6 +64,13 @@ export type MoveInRequest = Message<"keelson.MoveInRequest"> & {
    * @generated from field: int64 reset_from_revision = 6;
    */
   resetFromRevision: bigint;
+
+  /**
+   * Sent without the other fields. From release 0.7.0.
+   *
+   * @generated from field: keelson.StandbyRequest standby = 7;
+   */
+  standby?: StandbyRequest | undefined;
 };
 
 /**
@@ -71,6 +78,78 @@ export type MoveInRequest = Message<"keelson.MoveInRequest"> & {
  * Use `create(MoveInRequestSchema)` to create a new message.
  */
 export const MoveInRequestSchema: GenMessage<MoveInRequest> = /*@__PURE__*/ messageDesc(file_keelson_move, 0);
+
+/**
+ * Each of these requests may be sent again.
+ *
+ * @generated from message keelson.StandbyRequest
+ */
+export type StandbyRequest = Message<"keelson.StandbyRequest"> & {
+  /**
+   * @generated from field: keelson.StandbyRequest.Action action = 1;
+   */
+  action: StandbyRequest_Action;
+
+  /**
+   * A random id of this run of the command.
+   *
+   * @generated from field: string run = 2;
+   */
+  run: string;
+
+  /**
+   * For TAKE_OVER: the number of earlier takeovers.
+   *
+   * @generated from field: uint32 takeovers = 3;
+   */
+  takeovers: number;
+};
+
+/**
+ * Describes the message keelson.StandbyRequest.
+ * Use `create(StandbyRequestSchema)` to create a new message.
+ */
+export const StandbyRequestSchema: GenMessage<StandbyRequest> =
+  /*@__PURE__*/
+  messageDesc(file_keelson_move, 1);
+
+/**
+ * @generated from enum keelson.StandbyRequest.Action
+ */
+export enum StandbyRequest_Action {
+  /**
+   * Pauses the leader's engine, so that this run can send steps.
+   *
+   * @generated from enum value: TAKE_OVER = 0;
+   */
+  TAKE_OVER = 0,
+
+  /**
+   * Keeps the engine paused.
+   *
+   * @generated from enum value: RENEW = 1;
+   */
+  RENEW = 1,
+
+  /**
+   * @generated from enum value: RESUME = 2;
+   */
+  RESUME = 2,
+
+  /**
+   * After TAKE_OVER: stores a snapshot, raises the revision, compacts, and makes the cluster writable.
+   *
+   * @generated from enum value: RELEASE = 3;
+   */
+  RELEASE = 3,
+}
+
+/**
+ * Describes the enum keelson.StandbyRequest.Action.
+ */
+export const StandbyRequest_ActionSchema: GenEnum<StandbyRequest_Action> =
+  /*@__PURE__*/
+  enumDesc(file_keelson_move, 1, 0);
 
 /**
  * @generated from message keelson.MoveInResponse
@@ -120,6 +199,13 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
    * @generated from field: keelson.MoveInResponse.Last last = 7;
    */
   last?: MoveInResponse_Last | undefined;
+
+  /**
+   * The JSON of state/standby/record.ts. Empty if the cluster has never been a standby. From release 0.7.0.
+   *
+   * @generated from field: string standby = 8;
+   */
+  standby: string;
 };
 
 /**
@@ -128,7 +214,7 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
  */
 export const MoveInResponseSchema: GenMessage<MoveInResponse> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 1);
+  messageDesc(file_keelson_move, 2);
 
 /**
  * The number of objects of each kind that no migration copies.
@@ -190,7 +276,7 @@ export type MoveInResponse_Settings = Message<"keelson.MoveInResponse.Settings">
  */
 export const MoveInResponse_SettingsSchema: GenMessage<MoveInResponse_Settings> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 1, 0);
+  messageDesc(file_keelson_move, 2, 0);
 
 /**
  * @generated from message keelson.MoveInResponse.PrefixQuota
@@ -220,7 +306,7 @@ export type MoveInResponse_PrefixQuota = Message<"keelson.MoveInResponse.PrefixQ
  */
 export const MoveInResponse_PrefixQuotaSchema: GenMessage<MoveInResponse_PrefixQuota> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 1, 1);
+  messageDesc(file_keelson_move, 2, 1);
 
 /**
  * @generated from message keelson.MoveInResponse.Last
@@ -254,7 +340,7 @@ export type MoveInResponse_Last = Message<"keelson.MoveInResponse.Last"> & {
  */
 export const MoveInResponse_LastSchema: GenMessage<MoveInResponse_Last> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 1, 2);
+  messageDesc(file_keelson_move, 2, 2);
 
 /**
  * @generated from message keelson.MoveBatch
@@ -320,7 +406,7 @@ export type MoveBatch = Message<"keelson.MoveBatch"> & {
  * Describes the message keelson.MoveBatch.
  * Use `create(MoveBatchSchema)` to create a new message.
  */
-export const MoveBatchSchema: GenMessage<MoveBatch> = /*@__PURE__*/ messageDesc(file_keelson_move, 2);
+export const MoveBatchSchema: GenMessage<MoveBatch> = /*@__PURE__*/ messageDesc(file_keelson_move, 3);
 
 /**
  * @generated from message keelson.MoveBatch.Lease
@@ -345,7 +431,7 @@ export type MoveBatch_Lease = Message<"keelson.MoveBatch.Lease"> & {
  */
 export const MoveBatch_LeaseSchema: GenMessage<MoveBatch_Lease> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 2, 0);
+  messageDesc(file_keelson_move, 3, 0);
 
 /**
  * @generated from message keelson.MoveBatch.Generation
@@ -368,7 +454,7 @@ export type MoveBatch_Generation = Message<"keelson.MoveBatch.Generation"> & {
  */
 export const MoveBatch_GenerationSchema: GenMessage<MoveBatch_Generation> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 2, 1);
+  messageDesc(file_keelson_move, 3, 1);
 
 /**
  * @generated from message keelson.MoveBatch.Auth
@@ -408,7 +494,7 @@ export type MoveBatch_Auth = Message<"keelson.MoveBatch.Auth"> & {
  */
 export const MoveBatch_AuthSchema: GenMessage<MoveBatch_Auth> =
   /*@__PURE__*/
-  messageDesc(file_keelson_move, 2, 2);
+  messageDesc(file_keelson_move, 3, 2);
 
 /**
  * @generated from service keelson.Move

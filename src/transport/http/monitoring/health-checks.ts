@@ -144,13 +144,9 @@ export class HealthChecks {
       return publicText`DATABASE DAMAGED: ${damage}`;
     const serializable = query.get("serializable") === "true";
     if (!serializable && !this.source.hasLeader()) return publicText`RAFT NO LEADER`;
-    // Liveness probes set `serializable`. A restart would help in neither case.
-    if (!serializable) {
-      const stall = this.source.writeStall?.();
-      if (stall !== undefined) return publicText`WRITES STALLED: ${stall}`;
-      if (this.source.isMigrationTarget?.() === true && !excluded.has("MIGRATION"))
-        return publicText`MIGRATION IN PROGRESS: read-only until cut-over`;
-    }
+    // Liveness probes set `serializable`. A restart would remove none of these obstacles.
+    const obstacle = serializable ? undefined : this.#obstacle(excluded);
+    if (obstacle !== undefined) return obstacle;
     try {
       await within(
         this.timeoutMs,
@@ -163,6 +159,16 @@ export class HealthChecks {
         this.#warn("health check failed", { reason: messageOf(error) });
       return publicText`RANGE ERROR:${publicMessageOf(error)}`;
     }
+  }
+
+  #obstacle(excluded: ReadonlySet<string>): PublicText | undefined {
+    const stall = this.source.writeStall?.();
+    if (stall !== undefined) return publicText`WRITES STALLED: ${stall}`;
+    if (this.source.isMigrationTarget?.() === true && !excluded.has("MIGRATION"))
+      return publicText`MIGRATION IN PROGRESS: read-only until cut-over`;
+    if (this.source.isStandbyBehind?.() === true && !excluded.has("STANDBY"))
+      return publicText`STANDBY NOT IN SYNC: run keelson status for the cause`;
+    return undefined;
   }
 
   async #result(type: CheckType, name: CheckName): Promise<PublicText | undefined> {

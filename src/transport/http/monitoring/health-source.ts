@@ -21,6 +21,8 @@ export interface HealthSource {
   alarms(): readonly Alarm[];
   /** True while a migration into this cluster makes it reject writes. */
   isMigrationTarget?(): boolean;
+  /** True on a standby that does not keep up with its source. */
+  isStandbyBehind?(): boolean;
   /** Why writes make no progress although reads may work. Undefined if they do. */
   writeStall?(): PublicText | undefined;
   /** Why the member serves no clients yet. Undefined if it does. */

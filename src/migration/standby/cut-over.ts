@@ -1,0 +1,126 @@
+/** A standby as the target of `keelson migrate`: a planned cut-over, or a promotion without the source. */
+import type { Revision } from "../../base/ids";
+import { formatTime } from "../../base/text/time";
+import { type MoveInResponse, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
+import {
+  hasOutdatedPasswords,
+  standbyKind,
+  type StandbyRecord,
+  standbySourceId,
+} from "../../state/standby/record";
+import type { BatchLimits } from "../importer";
+import { KeelsonTarget } from "../keelson-target";
+import { sleep, timeout } from "../ports";
+import { hashTimeoutMs, type Store } from "../store";
+import type { Display, StandbyControl } from "../target";
+
+const renewalIntervalMs = 5_000;
+const resumeTimeoutMs = 2_000;
+
+export function standbyRecordIn(
+  status: { readonly standby?: string } | undefined,
+): StandbyRecord | undefined {
+  return status?.standby ? standbyKind.codec.decode(status.standby) : undefined;
+}
+
+export class StandbyTarget extends KeelsonTarget implements StandbyControl {
+  readonly standby: StandbyControl = this;
+  readonly #ended = new AbortController();
+
+  /** `run` identifies this run of the command. */
+  constructor(
+    store: Store,
+    found: Pick<MoveInResponse, "revision" | "step">,
+    display: Display,
+    limits?: BatchLimits,
+    private readonly run: string = crypto.randomUUID(),
+  ) {
+    super(store, standbySourceId, found, display, limits);
+  }
+
+  override [Symbol.dispose](): void {
+    this.#ended.abort();
+  }
+
+  /** A standby has its own retention. */
+  override async compact(): Promise<void> {}
+
+  /** If the leader has only resumed following, nobody else has cut over, and the source may be unfrozen. */
+  override async isSuperseded(): Promise<boolean> {
+    const takeover = standbyRecordIn(await this.store.call("moveIn", {}))?.takeover;
+    return takeover !== undefined && takeover.run !== this.run;
+  }
+
+  async refresh(): Promise<void> {
+    this.revision = await this.store.revision();
+  }
+
+  async takeOver(): Promise<StandbyRecord> {
+    const { takeovers = 0 } = standbyRecordIn(await this.store.call("moveIn", {})) ?? {};
+    const found = await this.#request(Action.TAKE_OVER, takeovers);
+    const record = standbyRecordIn(found)!;
+    if (record.takeover?.run !== this.run) throw new Error("--to: another run has taken over the standby");
+    this.revision = Number(found.revision);
+    this.step = found.step;
+    // If a renewal fails, the leader resumes, and rejects this run's next step.
+    this.#renew().catch(() => {});
+    return record;
+  }
+
+  async #renew(): Promise<void> {
+    for (;;) {
+      await sleep(this.store.clock, renewalIntervalMs, this.#ended.signal);
+      await this.#request(Action.RENEW);
+    }
+  }
+
+  async resume(): Promise<void> {
+    this.#ended.abort();
+    using deadline = timeout(this.store.clock, resumeTimeoutMs);
+    this.store.signal = deadline.signal;
+    // If this fails, the leader resumes when it misses the renewals.
+    await this.#request(Action.RESUME).catch(() => {});
+  }
+
+  /** Promotes the standby with the data that it has. */
+  async release(): Promise<Promotion> {
+    const { store, display } = this;
+    try {
+      const { confirmed, access } = await this.takeOver();
+      const keys = await store.count();
+      display.say(
+        `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source, and later changes of users, are missing`,
+      );
+      if (hasOutdatedPasswords(access))
+        display.say(
+          "warning: the source's latest passwords and revocations were not copied; the earlier passwords become valid again",
+        );
+      display.say("storing a snapshot, because the promotion compacts the history");
+      const standby = { action: Action.RELEASE, run: this.run };
+      const found = await store.call("moveIn", { standby }, hashTimeoutMs);
+      return {
+        revision: Number(found.revision),
+        keys,
+        sourceRevision: this.revision,
+        completeUntil: new Date(confirmed!.untilMs).toISOString(),
+        snapshot: standbyRecordIn(found)!.releaseSnapshot!,
+      };
+    } catch (error) {
+      await this.resume();
+      throw error;
+    }
+  }
+
+  #request(action: Action, takeovers = 0): Promise<MoveInResponse> {
+    return this.store.call("moveIn", { standby: { action, run: this.run, takeovers } });
+  }
+}
+
+export interface Promotion {
+  readonly revision: Revision;
+  readonly keys: number;
+  /** The last revision that came from the source. */
+  readonly sourceRevision: Revision;
+  readonly completeUntil: string;
+  readonly snapshot: string;
+}

@@ -1,0 +1,154 @@
+/** How old a standby's data is, and the condition that results. */
+import { type Condition, critical, failed, overdue, verified, warning } from "../../base/domain/condition";
+import { conditionTable } from "../../base/domain/condition-table";
+import { hourMs } from "../../base/text/duration";
+import { spanOf, written } from "../../base/text/format";
+import { formatTime } from "../../base/text/time";
+import { toleranceMs } from "../../member/log-clock";
+import type { MemberWith } from "../../member/member";
+import type { Activity } from "../../migration/standby/host";
+import { hasOutdatedPasswords, type StandbyRecord } from "../../state/standby/record";
+
+const { lagWarningSeconds, comparisonWarningHours } = conditionTable.standby.levels;
+
+export const standbyStates = ["following", "behind", "copying", "paused", "stopped"] as const;
+
+/** REST returns this. */
+export interface StandbyStatus {
+  readonly state: (typeof standbyStates)[number];
+  readonly sourceClusterId?: string;
+  /** This member has every write that the source had acknowledged by this time. Absent before the first copy. */
+  readonly completeUntil?: string;
+  /** An upper bound for the age of `completeUntil`. Absent if the clock has been set back since. */
+  readonly lagMs?: number;
+  readonly comparedAt?: string;
+}
+
+const iso = (atMs: number): string => new Date(atMs).toISOString();
+
+/** Uses only this member's state, so a member that is cut off reports a growing lag. Undefined unless it is a standby. */
+export function standbyStatusOf(
+  member: MemberWith<"state" | "logTimeMs" | "view">,
+): StandbyStatus | undefined {
+  const { active: record, lacksCopy } = member.state.standby;
+  if (record === undefined) return undefined;
+  const { source, confirmed, compared } = record;
+  // The time of the confirmation is from the leader's clock.
+  const nowMs = member.logTimeMs() + (member.view.isLeader ? 0 : toleranceMs);
+  const lagMs = confirmed && confirmed.untilMs <= nowMs ? Math.ceil(nowMs - confirmed.untilMs) : undefined;
+  return {
+    state: stateOf(record, lacksCopy, lagMs),
+    ...(source !== undefined && { sourceClusterId: source.padStart(16, "0") }),
+    ...(confirmed && { completeUntil: iso(confirmed.untilMs) }),
+    ...(lagMs !== undefined && { lagMs }),
+    ...(compared && { comparedAt: iso(compared.atMs) }),
+  };
+}
+
+function stateOf(
+  record: StandbyRecord,
+  lacksCopy: boolean,
+  lagMs: number | undefined,
+): StandbyStatus["state"] {
+  if (record.divergence !== undefined) return "stopped";
+  if (lacksCopy) return "copying";
+  if (record.takeover !== undefined) return "paused";
+  return isRecent(lagMs) ? "following" : "behind";
+}
+
+function isRecent(lagMs = Infinity): boolean {
+  return lagMs <= 1_000 * lagWarningSeconds;
+}
+
+export function keepsUp({ state, lagMs }: StandbyStatus): boolean {
+  return state === "following" || (state === "paused" && isRecent(lagMs));
+}
+
+export interface ConditionFacts {
+  readonly record: StandbyRecord | undefined;
+  readonly status: StandbyStatus | undefined;
+  /** Whether this member has `--standby-of`. */
+  readonly hasSource: boolean;
+  /** Undefined if this member is not the leader. */
+  readonly activity: Activity | undefined;
+  readonly hasLeader: boolean;
+  /** This member refuses other machines, because they would need no credentials. */
+  readonly isUnprotected: boolean;
+  readonly nowMs: number;
+}
+
+/** Only the leader knows why the standby is behind, so the other members report only their own problems. */
+export function standbyCondition(facts: ConditionFacts): Condition | undefined {
+  const { record, status, activity } = facts;
+  if (record === undefined || status === undefined)
+    return facts.hasSource && record?.role !== "promoted" ? hasOwnData : undefined;
+  if (!facts.hasSource) return lacksFlag;
+  const ofMember = facts.isUnprotected ? unprotected : undefined;
+  if (activity === undefined && facts.hasLeader) return ofMember;
+  if (!keepsUp(status)) return notKeepingUp(record, status, activity?.text ?? "this member has no leader");
+  return ofMember ?? keepingUp(record, status, facts);
+}
+
+const hasOwnData = failed(
+  "standby",
+  "--standby-of is ignored, because this cluster has data of its own. The cluster is writable and copies nothing.",
+  "Remove the flag, or start the standby with empty data directories.",
+);
+const lacksFlag = failed(
+  "standby",
+  "The cluster is a standby, but this member has no --standby-of, so nothing is copied while it is the leader.",
+  "Set the flag on every member. To make the cluster writable, promote it with keelson migrate.",
+);
+const unprotected = failed(
+  "standby",
+  "Clients on other machines are rejected, because the source requires credentials and this member does not.",
+  "Use --secure, enable authentication, or require client certificates on all listeners.",
+);
+
+function notKeepingUp(record: StandbyRecord, { state, lagMs }: StandbyStatus, cause: string): Condition {
+  const { confirmed, divergence, gap } = record;
+  const until = confirmed ? ` It has all writes up to ${formatTime(confirmed.untilMs)}.` : "";
+  if (state === "stopped") {
+    return critical(
+      "standby",
+      `The standby has stopped following, because ${divergence}.${until}`,
+      "It may have the only good copy. Run keelson snapshot save, and then promote it or replace it with a new standby.",
+    );
+  }
+  if (state === "copying") {
+    const saved = gap?.snapshot ? ` Its last complete state is in snapshot ${gap.snapshot}.` : "";
+    return failed("standby", `The standby has no complete copy yet, and rejects reads: ${cause}.${saved}`);
+  }
+  const lag = lagMs === undefined ? "" : ` ${written(spanOf(lagMs))}`;
+  const reason = state === "paused" ? "keelson migrate has paused it for a cut-over" : cause;
+  return failed("standby", `The standby is${lag} behind its source: ${reason}.${until}`);
+}
+
+function keepingUp(
+  { access, compared }: StandbyRecord,
+  status: StandbyStatus,
+  { activity, nowMs }: ConditionFacts,
+): Condition {
+  if (status.state === "paused")
+    return warning(
+      "standby",
+      "keelson migrate has paused the standby for a cut-over.",
+      "If that is abandoned, the standby resumes automatically.",
+    );
+  if (activity?.kind === "problem") return warning("standby", `The standby has a problem: ${activity.text}.`);
+  const uncomparedMs = nowMs - (compared?.atMs ?? nowMs);
+  if (uncomparedMs > comparisonWarningHours * hourMs)
+    return overdue(
+      "standby",
+      `The standby's keys have not been compared with the source's for ${written(spanOf(uncomparedMs))}.`,
+      uncomparedMs,
+    );
+  if (access?.isEnabled === true && hasOutdatedPasswords(access)) {
+    return warning(
+      "standby",
+      "Password logins are suspended, because the source's users or roles have changed.",
+      "They resume automatically after the next snapshot of the source, within an hour.",
+    );
+  }
+  return verified("standby", "The standby is in sync with its source.", status.lagMs);
+}

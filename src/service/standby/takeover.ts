@@ -1,0 +1,61 @@
+/** Serves the requests with which `keelson migrate` pauses, resumes and promotes a standby. */
+import type { Audit } from "../../api/audit";
+import type { Call } from "../../api/call";
+import { revisionAbove } from "../../backup/revision-bump";
+import { refuse } from "../../base/errors";
+import { standbyLevel } from "../../base/feature-level";
+import { type StandbyRequest, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
+import { type StandbyMember, standbyOperation } from "./host";
+
+export class StandbyTakeover {
+  constructor(
+    private readonly member: StandbyMember,
+    private readonly audit: Audit,
+    private readonly storeSnapshot: () => Promise<string>,
+  ) {}
+
+  async handle(request: StandbyRequest, call: Call): Promise<void> {
+    if (!(await this.member.reachesLevel(standbyLevel))) throw refuse("olderMembers");
+    switch (request.action) {
+      case Action.TAKE_OVER:
+        await this.#write({ case: "takeOver", value: request }, call);
+        return this.audit.record(call, { action: "Move/MoveIn", detail: "pauses the standby" });
+      case Action.RENEW:
+        return this.#write({ case: "renew", value: request.run }, call);
+      case Action.RESUME:
+        return this.#write({ case: "resume", value: request.run }, call);
+      case Action.RELEASE:
+        return this.#release(request.run, call);
+      default:
+        throw refuse("badMove");
+    }
+  }
+
+  /** The request may be sent again, even while the first attempt is still running. */
+  async #release(run: string, call: Call): Promise<void> {
+    const { member } = this;
+    const { state } = member;
+    const isReleased = () =>
+      state.standby.record?.role === "promoted" && state.standby.record.takeover?.run === run;
+    await member.linearizable();
+    if (isReleased()) return;
+    const { takeover, confirmed } = state.standby.active ?? {};
+    if (takeover?.run !== run || confirmed === undefined) throw refuse("moveOutOfStep");
+    const snapshot = await this.storeSnapshot();
+    const seen = Math.max(state.revision, state.standby.record!.divergedSourceRevision ?? 0);
+    const revision = revisionAbove(
+      [{ revision: seen, atMs: confirmed.untilMs }],
+      Math.floor(member.logTimeMs()),
+    );
+    try {
+      await this.#write({ case: "release", value: { run, snapshot, revision: BigInt(revision) } }, call);
+    } catch (error) {
+      if (!isReleased()) throw error;
+    }
+    this.audit.record(call, { action: "Move/MoveIn", detail: `revision=${revision} promotes the standby` });
+  }
+
+  async #write(change: Parameters<typeof standbyOperation>[0], call: Call): Promise<void> {
+    await this.member.write(standbyOperation(change), "migration", call);
+  }
+}
