@@ -13,10 +13,12 @@ import { repairScenario } from "./repair-scenario";
 import { basicScenarios } from "./scenarios";
 import { snapshotScenarios } from "./snapshot-scenarios";
 import type { Scenario } from "./scenario";
+import { standbyScenario } from "./standby-scenario";
 
 export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
   soak: [soakScenario],
+  standby: [standbyScenario],
   "small-values": basicScenarios,
   operations: [...accessScenarios, ctlListScenario, ...snapshotScenarios, migrationScenario, repairScenario],
   "large-objects": largeObjectScenarios,
