@@ -102,7 +102,7 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       name: "standby",
       text: markdown(standbyText),
       summary: "Try Keelson beside etcd, or keep a read-only copy in another region, and promote it.",
-      keywords: "standby, replica, failover, promote, mirror, multi-region",
+      keywords: "standby, read replica, multi-region",
     },
   ],
   Developing: [

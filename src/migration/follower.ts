@@ -108,7 +108,7 @@ export class Follower {
         for (const { key, value } of changes)
           this.#queuedBytes += key.length + value.length + changeOverheadBytes;
       }
-      this.#arrived();
+      if (events.length > 0) this.#arrived();
       if (this.#queuedBytes > queuedBytesMax && !signal.aborted)
         await new Promise<void>((resolve) => (this.#taken = resolve));
     }

@@ -24,7 +24,7 @@ export async function copySnapshot(session: Session, access: AccessCopier): Prom
   await access.trustSource({ snapshot, version: accessVersion });
   await host.save({ source: source.clusterId, gap });
   await target.copy(async () => snapshot, { keepsHistory: !hasGap });
-  if (target.revision >= sourceRevision) await host.confirm(view.nowMs);
+  if (target.revision >= sourceRevision) await host.confirmUntil(view.nowMs);
 }
 
 async function awaitTurn(session: Session): Promise<void> {

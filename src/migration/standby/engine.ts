@@ -74,7 +74,10 @@ export class StandbyEngine {
   }
 
   async #reportFailure(endpoint: string, error: unknown): Promise<void> {
-    let text = messageOf(error).replace(`${endpoint}: `, "");
+    // The client's messages name the flags of commands.
+    let text = messageOf(error)
+      .replace(`${endpoint}: `, "")
+      .replaceAll(/--(?=(?:cacert|cert|key)\b)/g, "--standby-");
     if (isAccessDenied(error)) {
       await this.#noteCredentials();
       text += "; set --standby-user or --standby-cert to a user with the source's root role";
@@ -107,7 +110,13 @@ export class StandbyEngine {
       displayOf(host),
       options.limits,
     );
-    const session: Session = { host, source, target, downloads: options.downloads, end: () => ended.abort() };
+    const session: Session = {
+      host,
+      source,
+      target,
+      downloads: options.downloads,
+      end: (reason) => ended.abort(reason),
+    };
     const access = new AccessCopier(session);
     try {
       await source.inspect();

@@ -43,7 +43,7 @@ export async function confirmRegularly(
     await reach(session, goal);
     // If the watch has ended, the response may have come over a new connection, from another cluster.
     follower.throwIfEnded();
-    await host.confirm(nowMs);
+    await host.confirmUntil(nowMs);
     await confirmed();
     await pause(session, Math.max(0, startedAtMs + confirmationIntervalMs - source.clock.monotonicMs()));
   }

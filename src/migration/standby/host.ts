@@ -46,7 +46,7 @@ export interface StandbyHost {
   auth(): Promise<AuthContents>;
   step(request: RequestOf<"moveIn">): Promise<void>;
   save(findings: Findings, auth?: ImportedAuth): Promise<void>;
-  confirm(untilMs: number): Promise<void>;
+  confirmUntil(untilMs: number): Promise<void>;
   /** Stores a snapshot of the standby on the leader, and returns its name. */
   storeSnapshot(): Promise<string>;
   report(activity: Activity): Promise<void>;

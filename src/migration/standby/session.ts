@@ -17,8 +17,8 @@ export interface Session {
   readonly source: StandbySource;
   readonly target: Importer;
   readonly downloads: Downloads;
-  /** Aborts all calls to the source and all pauses. */
-  end(): void;
+  /** Aborts all calls to the source and all pauses. They reject with the first `reason`. */
+  end(reason?: unknown): void;
 }
 
 /** The source does not continue the standby's history. The message is stored, and must not name a key. */
@@ -33,6 +33,9 @@ export function pause({ source }: Session, durationMs: number): Promise<void> {
 export async function runTogether(session: Session, tasks: readonly Promise<void>[]): Promise<void> {
   try {
     await Promise.race(tasks);
+  } catch (error) {
+    session.end(error);
+    throw error;
   } finally {
     session.end();
     await Promise.allSettled(tasks);

@@ -38,7 +38,7 @@ const host: StandbyHost = {
   auth: remote("auth"),
   step: remote("step"),
   save: remote("save"),
-  confirm: remote("confirm"),
+  confirmUntil: remote("confirmUntil"),
   storeSnapshot: remote("storeSnapshot"),
   report: remote("report"),
 };

@@ -108,7 +108,7 @@ export class LeaderHost implements StandbyHost {
     return this.#write(standbyOperation({ case: "findings", value: { json, ...(auth && { auth }) } }));
   }
 
-  confirm(untilMs: number): Promise<void> {
+  confirmUntil(untilMs: number): Promise<void> {
     return this.#write(standbyOperation({ case: "confirmedUntilMs", value: BigInt(untilMs) }));
   }
 
