@@ -1,7 +1,9 @@
 /** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
 import { isDeletedMount } from "../base/files/file-mount";
-import { attempt } from "../base/attempt";
+import { attempt, withContext } from "../base/attempt";
+import { messageOf } from "../base/errors";
 import { downgradeProblem, refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
+import { readClientTls } from "../client/tls";
 import { hostProblem } from "../client/x509/host-names";
 import { readCertificates } from "../client/x509/pem";
 import { hasMember } from "../member/data-directory";
@@ -10,6 +12,7 @@ import { readMasterKeyFile } from "../storage/encryption/master-key";
 import { silentLogger } from "../base/log";
 import type { Environment, ParsedCommand } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
+import { readStandbyLogin } from "../config/standby-settings";
 import { Jwt, readJwtOptions } from "../service/auth/jwt";
 import { applyFileWarnings } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
@@ -96,10 +99,35 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
       const key = readMasterKeyFile(source.value, source.flag);
       if (source === options.encryption.key) refuseSecretAsKey(secrets ?? [], key.id, key.source);
     }
+    for (const problem of standbyFileProblems(options))
+      warn(
+        `${problem}. A standby cannot connect to its source until this is fixed; after a promotion, remove the --standby-* flags`,
+      );
     return { warnings: [...warnings, ...certificateWarnings(options)] };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
   }
+}
+
+/** These do not prevent a start. Each credential is read separately, so that one problem does not hide another. */
+export function standbyFileProblems({ standby }: ServerOptions): string[] {
+  if (standby === undefined) return [];
+  const { caFile, certFile, keyFile } = standby.tls;
+  const checks = [
+    () => withContext("--standby-cacert", () => readClientTls({ caFile })),
+    () => withContext("--standby-cert and --standby-key", () => readClientTls({ certFile, keyFile })),
+    () => {
+      if (readStandbyLogin(standby)?.password === "") throw new Error("--standby-password-file: is empty");
+    },
+  ];
+  return checks.flatMap((check) => {
+    try {
+      check();
+      return [];
+    } catch (error) {
+      return messageOf(error);
+    }
+  });
 }
 
 /** Throws if a certificate, key, CA or CRL file cannot be used, or if managed peers are not authenticated. */

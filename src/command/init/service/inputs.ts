@@ -19,6 +19,7 @@ import {
   secretVariable,
 } from "./rules/copy-placement";
 import { groupOf, isNeverReplaced } from "./rules/copy-updates";
+import { isStandbyFile } from "./rules/standby-files";
 import {
   fileFlags,
   filesIn,
@@ -214,7 +215,9 @@ export function planInputs(
   options: ServerOptions,
   setup: SetupInputs,
 ): Inputs {
-  const inputs = filesIn(variables).map((file) => ({ ...file, members: membersOf(file, options, setup) }));
+  const inputs = filesIn(variables)
+    .filter((file) => !isStandbyFile(file) || existsSync(file.path))
+    .map((file) => ({ ...file, members: membersOf(file, options, setup) }));
   const copiedGroups = new Set(inputs.filter(needsCopy).map(({ variable }) => groupOf(variable)));
   const unedited = known.flatMap(({ files }) => files).filter(isUnedited);
   const stillUsed = known.filter((copy) => isInUse(copy, variables));

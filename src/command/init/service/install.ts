@@ -65,9 +65,16 @@ export async function installService(
   requireInEffect(survey, warn);
   if (inSync) await finishInstallation(survey, warn);
   else showNextSteps(survey, show);
-  const summary = `${name} is running as keelson.service, ${inSync ? "and is in sync." : `but is not ready yet: ${reason}`}`;
+  const summary = `${name} is running as keelson.service, ${inSync ? successOf(survey) : `but is not ready yet: ${reason}`}`;
   printLines([isJson ? JSON.stringify({ ...report, inSync, reason }) : summary]);
   return exitCodeOf({ inSync, hasData: survey.hasData, isForced: flags.force === true });
+}
+
+/** The installer does not wait for a standby's source, so "in sync" would be misleading. The cluster may also be promoted. */
+function successOf({ options }: MachineSurvey): string {
+  return options.standby === undefined
+    ? "and is in sync."
+    : 'and is ready. To see whether it follows the source in --standby-of, run "keelson status".';
 }
 
 function requireSupportedMachine(): void {
@@ -107,8 +114,9 @@ function showNextSteps({ hasData, options }: MachineSurvey, show: (line: string)
     const hint = returnHint().trim();
     if (hint !== "") complain(hint);
   } else {
+    const flags = options.standby === undefined ? "" : ", with the same --standby-* flags";
     show(
-      `Set up any remaining machines. If backups go to a directory outside ${paths.backups}, run this command again once ${options.name} is in sync.`,
+      `Set up any remaining machines${flags}. If backups go to a directory outside ${paths.backups}, run this command again once ${options.name} is in sync.`,
     );
   }
 }

@@ -18,7 +18,7 @@ import { attempt } from "../../../base/attempt";
 import { messageOf } from "../../../base/errors";
 import { isDeletedMount } from "../../../base/files/file-mount";
 import { outlineSetupFile } from "../../../service/setup/setup-file";
-import { startProblemsOf } from "../../check";
+import { standbyFileProblems, startProblemsOf } from "../../check";
 import { writeWholeFile } from "../directory";
 import { checksumOf, type CopiedFile, type Copy, isInUse, isUnedited } from "./copies";
 import type { Variables } from "./environment-file";
@@ -184,6 +184,11 @@ function requireValid({ group, contents }: Update, variables: Variables): void {
   for (const [{ path }, content] of contents) writeWholeFile(stagedAt(path), content, 0o600);
   const problem = problemOf(staged);
   if (problem !== undefined && problem !== problemOf(variables)) throw new Error(problem);
+  // A standby would start with invalid files for its source, but could not connect to it.
+  const added = standbyFileProblems(optionsOf(staged))
+    .map(unstaged)
+    .find((one) => !standbyFileProblems(optionsOf(variables)).includes(one));
+  if (added !== undefined) throw new Error(added);
 }
 
 /** Throws if any file of the group cannot be updated. */

@@ -19,7 +19,7 @@ export const flagOf = (variable: string): string =>
 export type Warn = (warning: string) => void;
 
 /** The flags that name one file to read. */
-export const fileFlags = flagNames.filter((name) => /-file$|^(?:cacert|cert|key)$/.test(name));
+export const fileFlags = flagNames.filter((name) => /-file$|^(?:standby-)?(?:cacert|cert|key)$/.test(name));
 /** The flags that may list paths, besides URLs and the names of streams. */
 const pathListFlags = new Set([
   "backup-to",

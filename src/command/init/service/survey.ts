@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { BadUsage } from "../../../config/bad-usage";
 import type { ServerOptions } from "../../../config/server-options";
 import { lockFileName } from "../../../storage/lock";
-import { startProblemsOf } from "../../check";
+import { standbyFileProblems, startProblemsOf } from "../../check";
 import { withConfigRecord } from "./config-edits";
 import { abandonedDataFactsOf, dataInWorkingDirectory, requireSameMember } from "./continuity";
 import type { CopiedFile, Copy } from "./copies";
@@ -39,6 +39,7 @@ import {
   type SettingSources,
   withPasswords,
 } from "./rules/merge-settings";
+import { requiresStandbyFiles } from "./rules/standby-files";
 import { readService, requireFreePorts, type RunningMember } from "./running-member";
 import {
   filesIn,
@@ -188,6 +189,10 @@ function surveySettings(machine: MachineFacts, warn: Warn): ServiceSettings {
   const changed = changedFiles(installed, copies, given, warn);
   const inUnit = unitVariables();
   const options = optionsOf({ ...inUnit, ...variables }, warn);
+  if (requiresStandbyFiles(flags.variables, adopted?.variables ?? installed)) {
+    const [problem] = standbyFileProblems(options);
+    if (problem !== undefined) throw new BadUsage(problem);
+  }
   const environment = { ...(process.env as Variables), ...adopted?.environment, ...inUnit, ...variables };
   return { given, variables, inUnit, environment, options, copies, changed };
 }
