@@ -107,6 +107,19 @@ restorePoint:
 # A Secret with the key identity, for restoring encrypted backups. Set the name in advance; the Secret must exist only during a restore.
 restoreIdentitySecret: ""
 
+# Makes a new cluster a read-only copy of another. The three Secrets may be the same one. Pods also start without them.
+standby:
+  # Client URLs of the source, e.g. [https://etcd-1:2379, https://etcd-2:2379]. Removing them does not promote the standby.
+  endpoints: []
+  # A Secret with the source's CA under the key ca.crt. Default: the system's CAs.
+  caSecret: ""
+  # A Secret with a client certificate for the source, under the keys tls.crt and tls.key.
+  certSecret: ""
+  # A user with the root role on the source. Not needed if the certificate names one.
+  user: ""
+  # A Secret with that user's password under the key password.
+  passwordSecret: ""
+
 s3:
   endpoint: ""
   region: ""

@@ -134,6 +134,42 @@ test("a KMS plugin runs beside the member, and no key is mounted then", async ()
   expect(volumes!.map(({ name }) => name)).not.toContain("keys");
 });
 
+test("a standby's flags name files of optional Secrets, and it may connect to any source", async () => {
+  const objects = await render(variants.everything);
+  const { containers, volumes } = podOf(objects, "StatefulSet").spec;
+  expect(containers[0]!.args!.filter((word) => word.startsWith("--standby"))).toEqual([
+    "--standby-of=https://a:2379,https://b:2379",
+    "--standby-cacert=/etc/keelson/standby/ca.crt",
+    "--standby-cert=/etc/keelson/standby/tls.crt",
+    "--standby-key=/etc/keelson/standby/tls.key",
+    "--standby-user=standby",
+    "--standby-password-file=/etc/keelson/standby/password",
+  ]);
+  expect(volumes!.find(({ name }) => name === "standby")!.projected!.sources).toMatchObject([
+    { secret: { name: "source-ca", optional: true, items: [{ path: "ca.crt" }] } },
+    { secret: { name: "source", optional: true, items: [{ path: "tls.crt" }, { path: "tls.key" }] } },
+    { secret: { name: "source", optional: true, items: [{ path: "password" }] } },
+  ]);
+  expect(find(objects, "NetworkPolicy").spec["policyTypes"]).toEqual(["Ingress"]);
+});
+
+// `standby.ts` runs both blocks in a cluster.
+test("the manual's standby needs no password, and its promotion names the StatefulSet", async () => {
+  const values = parse(manualBlock("helm standby values")) as object;
+  const text = await helm(
+    ["template", "keelson", chartDir, "--show-only=templates/statefulset.yaml"],
+    values,
+  );
+  expect(text.match(/(?<=--standby-)[\w-]+/g)).toEqual(["of", "cacert", "cert", "key"]);
+  expect(manualBlock("helm standby promotion")).toContain(
+    ` statefulset/${(parse(text) as KubeObject).metadata.name} `,
+  );
+});
+
+test("the standby values may be absent, as with --reuse-values of an earlier release", async () => {
+  expect(JSON.stringify(podOf(await render({ standby: null }), "StatefulSet"))).not.toContain("standby");
+});
+
 test("the NetworkPolicy admits only members to the peer port, and the hook to the client port", async () => {
   const objects = await render(variants.everything);
   const rules = find(objects, "NetworkPolicy").spec["ingress"] as {
@@ -180,6 +216,9 @@ test.each([
   [{ auth: { rootPassword: "a", existingSecret: "b" } }, 'user "root" has several password sources'],
   [{ auth: { users: [{ name: "a:b" }, { name: "a_b" }] } }, "would share the key a_b-password"],
   [{ extraEnv: [{ name: "ETCD_CLIENT_CERT_AUTH", value: "true" }] }, "would not protect the port"],
+  [{ standby: { endpoints: ["https://a"], user: "b" } }, "must be set together"],
+  [{ standby: { endpoints: ["https://a:b@c"] } }, "must not contain a password"],
+  [{ standby: { endpoints: ["https://a", "http://b"], caSecret: "c" } }, "require https URLs"],
   [{ restorePoint: { toRevision: 5 } }, "requires restoreFrom"],
   [{ encryption: { existingSecret: "a", kmsEndpoint: "unix:///@a" } }, "both a Secret and a KMS endpoint"],
   [{ encryption: { kmsEndpoint: "unix:///run/kms.sock" } }, "is not on a volume"],

@@ -9,6 +9,7 @@ import { keelsonImage } from "../containers/image";
 import { type Kubernetes, startKubernetes } from "../kubernetes/kubelet";
 import { runWithClientCertificates, runWithExistingSecrets, runWithoutSecurity } from "./configurations";
 import { nextImageTag, Scenario } from "./scenario";
+import { runStandby } from "./standby";
 import { validateVariants } from "./variants";
 
 /** An isolated process cannot download anything. */
@@ -57,6 +58,7 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
     { name: "without TLS and authentication", run: () => runWithoutSecurity(kubernetes), isFullOnly: true },
     { name: "with existing Secrets", run: () => runWithExistingSecrets(kubernetes), isFullOnly: true },
     { name: "with client certificates", run: () => runWithClientCertificates(kubernetes), isFullOnly: true },
+    { name: "as a standby", run: () => runStandby(kubernetes), isFullOnly: true },
   ];
 }
 

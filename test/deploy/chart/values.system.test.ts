@@ -44,6 +44,7 @@ const samples: Values = {
   restoreFrom: "s3://x",
   "restorePoint.series": "0123abcd",
   "restorePoint.toRevision": 2,
+  "standby.endpoints": ["https://x"],
   "s3.endpoint": "https://x",
   leaderPriority: [1],
   quotaBackendBytes: 1,

@@ -60,6 +60,13 @@ export const variants = {
     clusterSecret: { existingSecret: "cluster" },
     backup: { to: ["s3://backups/db"], schedule: "30 2 * * *", recipients: [`age1${"q".repeat(58)}`] },
     encryption: { existingSecret: "new-key", oldExistingSecret: "old-key" },
+    standby: {
+      endpoints: ["https://a:2379", "https://b:2379"],
+      caSecret: "source-ca",
+      certSecret: "source",
+      user: "standby",
+      passwordSecret: "source",
+    },
     restoreIdentitySecret: "identity",
     restoreFrom: "s3://backups/db",
     s3: { endpoint: "https://s3.example", region: "eu-west-1", existingSecret: "s3" },

@@ -47,6 +47,22 @@
 {{- if $v.restoreIdentitySecret }}
 - --restore-identity-file=/etc/keelson/keys/identity
 {{- end }}
+{{- with $v.standby }}
+{{- with .endpoints }}
+- {{ print "--standby-of=" (join "," .) | quote }}
+{{- end }}
+{{- if .caSecret }}
+- --standby-cacert=/etc/keelson/standby/ca.crt
+{{- end }}
+{{- if .certSecret }}
+- --standby-cert=/etc/keelson/standby/tls.crt
+- --standby-key=/etc/keelson/standby/tls.key
+{{- end }}
+{{- with .user }}
+- {{ print "--standby-user=" . | quote }}
+- --standby-password-file=/etc/keelson/standby/password
+{{- end }}
+{{- end }}
 {{- with $v.s3.endpoint }}
 - {{ print "--s3-endpoint=" . | quote }}
 {{- end }}

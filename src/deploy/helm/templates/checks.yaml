@@ -66,6 +66,21 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- with $v.standby }}
+{{- if and (values . | compact) (not .endpoints) }}
+{{- fail "the standby values require standby.endpoints; after a promotion, remove all of them" }}
+{{- end }}
+{{- if ne (empty .user) (empty .passwordSecret) }}
+{{- fail "standby.user and standby.passwordSecret must be set together" }}
+{{- end }}
+{{- /* An error from the schema would quote the password. */}}
+{{- if or (contains "@" (join "," .endpoints)) (contains ":" (.user | default "")) }}
+{{- fail "standby.endpoints and standby.user must not contain a password; use standby.passwordSecret" }}
+{{- end }}
+{{- if and (or .caSecret .certSecret) (contains "http://" (join "," .endpoints)) }}
+{{- fail "standby.caSecret and standby.certSecret require https URLs in standby.endpoints" }}
+{{- end }}
+{{- end }}
 {{- range $v.backup.recipients }}
 {{- /* The value is not quoted, because it may be a private key. */}}
 {{- if not (regexMatch "^(age1[a-z0-9]{58}|none)$" .) }}

@@ -5,6 +5,8 @@
 {{- $applyFile := include "keelson.applyFile" . -}}
 {{- $v := .Values -}}
 {{- $hasKeys := or $v.encryption.existingSecret $v.encryption.oldExistingSecret $v.restoreIdentitySecret -}}
+{{- $standby := $v.standby | default dict -}}
+{{- $hasStandbyFiles := or $standby.caSecret $standby.certSecret $standby.passwordSecret -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -143,6 +145,9 @@ spec:
             {{- if $v.tls.enabled }}
             - { name: tls, mountPath: /etc/keelson/tls, readOnly: true }
             {{- end }}
+            {{- if $hasStandbyFiles }}
+            - { name: standby, mountPath: /etc/keelson/standby, readOnly: true }
+            {{- end }}
             {{- if $hasKeys }}
             - { name: keys, mountPath: /etc/keelson/keys, readOnly: true }
             {{- end }}
@@ -223,6 +228,24 @@ spec:
                   optional: true
                   items:
                     - { key: identity, path: identity }
+              {{- end }}
+        {{- end }}
+        {{- if $hasStandbyFiles }}
+        - name: standby
+          projected:
+            defaultMode: {{ include "keelson.secretMode" . }}
+            {{- /* They are optional, so that a promoted cluster still starts after they are deleted. */}}
+            sources:
+              {{- range $value, $keys := dict "caSecret" (list "ca.crt") "certSecret" (list "tls.crt" "tls.key") "passwordSecret" (list "password") }}
+              {{- with get $standby $value }}
+              - secret:
+                  name: {{ quote . }}
+                  optional: true
+                  items:
+                    {{- range $keys }}
+                    - { key: {{ . }}, path: {{ . }} }
+                    {{- end }}
+              {{- end }}
               {{- end }}
         {{- end }}
         {{- with $v.backup.existingClaim }}
