@@ -6,6 +6,7 @@ const fastSyncs = 'etcd_disk_wal_fsync_duration_seconds_bucket{le="0.008"}';
 const repairs = 'keelson_managed_steps_total{step="repair-started"}';
 const usage = (limit: string) => `keelson_quota_usage_ratio_max{limit="${limit}"}`;
 const condition = (state: string) => `keelson_condition{name="log-scrub",state="${state}"}`;
+const standby = (state: string) => `keelson_condition{name="standby",state="${state}"}`;
 const refused = 'keelson_quota_refused_requests_total{limit="bytes"}';
 const certificate = 'keelson_certificate_expiry_days{endpoint="peer",file="peer.crt"}';
 const [overdue, failing, age, ageMax] = [
@@ -95,6 +96,21 @@ const cases: readonly (readonly [string, readonly Member[], Readonly<Record<numb
   ["refusals", withFollower({ [refused]: "0+5x30" }), { 10: "", 11: "TenantThrottled" }],
   ["one burst of refusals", withFollower({ [refused]: "0 0 900+0x30" }), { 5: "", 12: "" }],
   ["overdue", withAll({ [overdue]: 1 }), { 4: "", 5: "BackupOverdue" }],
+  [
+    "standby behind",
+    withLeader({ [standby("failed")]: 1 }),
+    { 1: "", 2: "StandbyNotFollowing", 20: "StandbyNotFollowing" },
+  ],
+  [
+    "standby follows, but was not compared",
+    withLeader({ [standby("overdue")]: 1 }),
+    { 14: "", 15: "ConditionOverdue" },
+  ],
+  [
+    "standby follows",
+    withAll({ [standby("failed")]: 0, 'keelson_read_only{reason="standby"}': 1 }),
+    { 20: "" },
+  ],
   ["slow archive", withAll({ [age]: "11+60x30" }), { 2: "", 3: "RecoveryPointTooOld" }],
   ["a member without news of the archive", withFollower({ [age]: "11+60x30" }), { 20: "" }],
   ["failing", withLeader({ [failing]: 1 }), { 14: "", 15: "BackupFailing" }],

@@ -119,7 +119,12 @@ const reported = (Object.keys(conditionTable) as ConditionName[])
         [{ state: "not-checked" }, "not-checked", "unknown", ""],
         [{ state: "failed", isAdvisory: true }, "warning", "warn", ""],
         [{ state: "not-checked", isOverdue: true }, "overdue", "warn", "ConditionOverdue"],
-        [{ state: "failed" }, "failed", "warn", "ConditionFailed"],
+        [
+          { state: "failed" },
+          "failed",
+          "warn",
+          name === "standby" ? "StandbyNotFollowing" : "ConditionFailed",
+        ],
       ] as const
     ).map(([result, ...expected]): Row => [
       name,

@@ -66,7 +66,9 @@ export function expectMonitoringFits(scrapes: Readonly<Record<string, string>>):
     ...alertRules.map(({ expr, annotations }) => [expr, Object.values(annotations).join()] as const),
     ...dashboardQueries.map(({ expr, legendFormat }) => [expr, legendFormat] as const),
   ];
-  expect(queries.flatMap(([expr, texts]) => unknownNames(expr, texts, samples))).toEqual([]);
+  // Only a standby has this condition. `../chart/standby.ts` checks that it exports it.
+  const unknown = new Set(queries.flatMap(([expr, texts]) => unknownNames(expr, texts, samples)));
+  expect([...unknown]).toEqual(['keelson_condition{name="standby"}']);
   const wrong = 'sum by (a) (no_such + keelson_read_only{reason="b|corrupt"})';
   expect(unknownNames(wrong, "{{c}}", samples)).toEqual([
     "no_such",
