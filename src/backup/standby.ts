@@ -8,7 +8,7 @@ import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { parseRecord } from "../state/mvcc/record";
 import { arrivalToleranceMs, delayText } from "../state/standby/delays";
 import type { StateMachine } from "../state/state-machine";
-import { endOf, pointText, type RestorePlan } from "./restore-plan";
+import { pointText, type RestorePlan } from "./restore-plan";
 
 /** Throws if the replayed state is not the one that the source had at the plan's point. */
 export function requireSourceState(
@@ -32,14 +32,12 @@ export function requireSourceState(
     );
 }
 
-/** Warns if a restored backup or the end of the archive is an earlier state of the source than its time suggests. */
-export function staleStateWarnings(plan: RestorePlan, standbyUntilMs: number | undefined): string[] {
-  const { revision, timeMs = Date.parse(endOf(plan).time) } = plan.point;
+/** The time of a standby's backup, or of the end of its archive, does not tell how old the source's state in it is. */
+export function staleStateWarnings({ point }: RestorePlan, standbyUntilMs: number | undefined): string[] {
+  const { revision, timeMs = Infinity } = point;
   if (standbyUntilMs === undefined || revision !== undefined || timeMs <= standbyUntilMs + arrivalToleranceMs)
     return [];
-  return [
-    `this state is from a standby that was behind its source; it has all writes only up to ${formatTime(standbyUntilMs)}`,
-  ];
+  return [`this state is from a standby, so it has all writes only up to ${formatTime(standbyUntilMs)}`];
 }
 
 /**

@@ -52,8 +52,12 @@ test("the notes of another version are refused", () => {
 });
 
 test("the manual has the feature level of this version", () => {
+  // Between releases, the package still has the version of the last one.
+  const isUnreleased = pageText("src/release/notes.md").includes(`### Changes since ${keelsonVersion}`);
+  const [major, minor] = keelsonVersion.split(".").map(Number);
+  const version = isUnreleased ? `${major}.${minor! + 1}.0` : keelsonVersion;
   expect(pageText("web/docs/upgrades.md").replaceAll(/ +/g, " ")).toContain(
-    `| ${keelsonVersion} | ${newestLevel} |`,
+    `| ${version} | ${newestLevel} |`,
   );
 });
 

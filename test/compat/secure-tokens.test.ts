@@ -9,6 +9,7 @@ import { ensureReleased } from "../tools/released";
 import { ask, newSecureCluster, quickFlags, type SecureCluster } from "../tools/secure-cluster";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
+import { newestLevel } from "../../src/base/feature-level";
 
 const folder = scratchDir("secure-tokens");
 const key = btoa("app/key");
@@ -146,7 +147,7 @@ if (isFullLevel)
     await expectEverywhere(cluster, await logIn(member), "ok");
     await restart(cluster);
     await until("the feature level is raised", async () =>
-      /"featureLevel": ?7/.test((await cluster.run("status -w json")).out),
+      new RegExp(`"featureLevel": ?${newestLevel}`).test((await cluster.run("status -w json")).out),
     );
     const token = await logIn(member);
     await restart(cluster);

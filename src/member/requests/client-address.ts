@@ -1,4 +1,5 @@
 /** Converts a client's address to the form stored in log entries. The port is omitted, as it varies by connection. */
+import { isLoopbackHost } from "../../base/net/loopback";
 
 /** The IPv4 address in "192.0.2.1:33188" as a number; 0 for any other kind of address. Allocates nothing. */
 export function ipv4Of(remote: string): number {
@@ -23,4 +24,9 @@ export function hostOf(remote: string): string {
   const port = remote.lastIndexOf(":");
   if (port === -1) return remote;
   return remote.startsWith("[") ? remote.slice(1, port - 1) : remote.slice(0, port);
+}
+
+/** Whether a client is known to have connected over loopback or a Unix socket. */
+export function isLocalClient(remote: string | undefined): boolean {
+  return remote !== undefined && (remote === "@" || isLoopbackHost(hostOf(remote)));
 }

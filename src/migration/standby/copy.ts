@@ -14,6 +14,7 @@ export async function copySnapshot(session: Session, access: AccessCopier): Prom
   const view = await host.view();
   const accessVersion = await access.sourceVersion();
   const sourceRevision = await source.revision();
+  source.isCopying = true;
   using snapshot = await displayOf(host).during("downloading a snapshot of the source", (progress) =>
     downloadSnapshot(session, "keySnapshotsAtMs", progress),
   );

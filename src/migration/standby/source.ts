@@ -1,18 +1,19 @@
-/** A standby's connection to one member of its source. It can only read, and it does not retry. */
+/** A standby's connection to one member of its source. It can only read, and fails when the connection breaks. */
 import { assert } from "../../base/assert";
 import { freezeMemberId } from "../../base/domain/migration-freeze";
-import { refusals } from "../../base/errors";
+import { GrpcCode, refusals } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import {
   type ClientOptions,
   type MethodName,
   type RequestOf,
   type ResponseOf,
+  Unreachable,
   wasRefused,
 } from "../../client/grpc-client";
 import type { ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
-import type { MigrationPorts } from "../ports";
-import { Store } from "../store";
+import { type MigrationPorts, sleep } from "../ports";
+import { isTransient, Store, unavailableMsMax } from "../store";
 
 /** Besides these unary methods, a standby uses the streams Watch and Snapshot. */
 const permitted: ReadonlySet<MethodName> = new Set<MethodName>([
@@ -28,6 +29,7 @@ const permitted: ReadonlySet<MethodName> = new Set<MethodName>([
   "userList",
 ]);
 const timeoutMs = 10_000;
+const retryMs = 500;
 
 export const frozenSourceText =
   "the source is frozen by keelson migrate; complete that cut-over, or run keelson ctl alarm disarm on the source";
@@ -36,6 +38,8 @@ export class StandbySource extends Store {
   /** These two are the results of the last {@link inspect}. */
   wasFrozen = false;
   databaseBytes = 0;
+  /** While a snapshot is copied, timeouts and elections are retried, because another download would have to wait. */
+  isCopying = false;
   #requiresLogin = false;
 
   /** If `clusterId` is undefined, the first response sets it. */
@@ -53,12 +57,25 @@ export class StandbySource extends Store {
     request: RequestOf<Name>,
   ): Promise<ResponseOf<Name>> {
     assert(permitted.has(name), `a standby must not call ${name} on its source`);
-    const response = await this.client.call(name, request, { timeoutMs, signal: this.signal });
+    const response = await this.#send(name, request);
     const { clusterId } = (response as { header?: ResponseHeader }).header ?? {};
     if (!clusterId || (this.clusterId ??= hexId(clusterId)) === hexId(clusterId)) return response;
     throw new Error(
       `the source has the cluster ID ${hexId(clusterId)}, but this standby is a copy of ${this.clusterId}; the source was replaced, or --standby-of is wrong`,
     );
+  }
+
+  async #send<Name extends MethodName>(name: Name, request: RequestOf<Name>): Promise<ResponseOf<Name>> {
+    const { signal, clock } = this;
+    for (const untilMs = clock.monotonicMs() + unavailableMsMax; ; await sleep(clock, retryMs, signal)) {
+      try {
+        return await this.client.call(name, request, { timeoutMs, signal });
+      } catch (error) {
+        const isDisconnected = error instanceof Unreachable && error.code !== GrpcCode.deadlineExceeded;
+        if (!this.isCopying || !isTransient(error) || isDisconnected || clock.monotonicMs() > untilMs)
+          throw error;
+      }
+    }
   }
 
   /** The messages of a migration name its flags, which a server does not have. */

@@ -5,10 +5,9 @@
 import type { Call } from "../../api/call";
 import type { BoundMethod, BoundMethods } from "../../api/methods";
 import { refuse } from "../../base/errors";
-import { isLoopbackHost } from "../../base/net/loopback";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
-import { hostOf } from "../../member/requests/client-address";
+import { isLocalClient } from "../../member/requests/client-address";
 import { openClientEndpointOf, openPeerEndpointOf } from "../exposure";
 
 export class StandbyGuard {
@@ -35,9 +34,7 @@ export class StandbyGuard {
   }
 
   #rejects(call: Call): boolean {
-    if (!this.isRejecting) return false;
-    const host = hostOf(call.remote ?? "");
-    return host !== "unix" && !isLoopbackHost(host);
+    return this.isRejecting && !isLocalClient(call.remote);
   }
 
   #guarded(bound: BoundMethod): BoundMethod {

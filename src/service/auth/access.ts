@@ -19,8 +19,9 @@ import { systemClock } from "../../base/system";
 import { loginDigest, StoredTokens } from "./stored-tokens";
 import type { ReloadedSecret } from "./reloaded-secret";
 import { SimpleTokens } from "./tokens";
+import { isLoginSuspended } from "../standby/passwords";
 
-type Host = MemberWith<"cluster" | "onAuthChange" | "requests" | "state">;
+type Host = MemberWith<"cluster" | "logTimeMs" | "onAuthChange" | "requests" | "state">;
 
 export interface AccessOptions {
   /** How long a simple token lives after its last use. */
@@ -216,12 +217,12 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     if (!auth.enabled) throw refuse("authNotEnabled");
     const user = auth.user(name);
     try {
-      if (this.#member.state.standby.isPasswordSuspended(name)) throw refuse("standbyPasswords");
+      if (isLoginSuspended(this.#member, name, remote)) throw refuse("standbyPasswords");
       if (!(await this.#throttle.check(this.#attempt(name, password, remote)))) {
         throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
       }
       // The suspension may have begun during the check.
-      if (this.#member.state.standby.isPasswordSuspended(name)) throw refuse("standbyPasswords");
+      if (isLoginSuspended(this.#member, name, remote)) throw refuse("standbyPasswords");
     } catch (error) {
       // Do not log an unknown user name: it may be a password typed into the wrong field.
       const caller = { ...nobody, user: user === undefined ? "" : name };
@@ -234,7 +235,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   /** Whether {@link checkPassword} has accepted this password from this address, and the password is unchanged. */
   knowsPassword(name: string, password: string, remote: string | undefined): boolean {
-    if (this.#member.state.standby.isPasswordSuspended(name)) return false;
+    if (isLoginSuspended(this.#member, name, remote)) return false;
     return this.#throttle.knows(this.#attempt(name, password, remote));
   }
 

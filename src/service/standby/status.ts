@@ -5,7 +5,7 @@ import { hourMs } from "../../base/text/duration";
 import { spanOf, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
 import { toleranceMs } from "../../member/log-clock";
-import type { MemberWith } from "../../member/member";
+import type { Member } from "../../member/member";
 import type { Activity } from "../../migration/standby/host";
 import { hasOutdatedPasswords, type StandbyRecord } from "../../state/standby/record";
 
@@ -24,12 +24,14 @@ export interface StandbyStatus {
   readonly comparedAt?: string;
 }
 
+export interface StatusMember extends Pick<Member, "state" | "logTimeMs"> {
+  readonly view: { readonly isLeader: boolean };
+}
+
 const iso = (atMs: number): string => new Date(atMs).toISOString();
 
 /** Uses only this member's state, so a member that is cut off reports a growing lag. Undefined unless it is a standby. */
-export function standbyStatusOf(
-  member: MemberWith<"state" | "logTimeMs" | "view">,
-): StandbyStatus | undefined {
+export function standbyStatusOf(member: StatusMember): StandbyStatus | undefined {
   const { active: record, lacksCopy } = member.state.standby;
   if (record === undefined) return undefined;
   const { source, confirmed, compared } = record;

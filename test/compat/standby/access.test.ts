@@ -1,0 +1,122 @@
+/** Who can read a standby. */
+import { expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { isolatedTest } from "../../deploy/containers/isolation";
+import { untilCondition } from "../../tools/conditions";
+import { ensureEtcd } from "../../tools/etcd";
+import { runToEnd } from "../../tools/install";
+import { scratchDir, startKeelson } from "../../tools/server";
+import { until } from "../../tools/until";
+import { atOnce, bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
+import { contentsOf, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
+
+await ensureEtcd();
+const root = { name: "root", password: "secret" };
+
+function fileWith(text: string): string {
+  const path = join(scratchDir("standby"), "file.yaml");
+  writeFileSync(path, text, { mode: 0o600 });
+  return path;
+}
+
+test.each(etcdReleases)(
+  "users follow, and the setup file's users wait for the promotion: etcd %s",
+  async (release, startEtcd) => {
+    await using stage = new Stage();
+    const etcd = await stage.own(startEtcd());
+    const source = stage.client(etcd.url, root);
+    await put(source, "key");
+    await source.call("roleAdd", { name: "reader" });
+    await source.call("roleGrantPermission", { name: "reader", perm: { key: bytes("key") } });
+    for (const name of ["ann", "bob", "eve"]) {
+      await source.call("userAdd", { name, password: "old" });
+      await source.call("userGrantRole", { user: name, role: "reader" });
+    }
+    await enableAuth(source, root.password);
+    const standby = await startStandby(stage, etcd.url, [
+      "--standby-user=root",
+      `--standby-password-file=${fileWith(root.password)}`,
+      `--apply-file=${fileWith(`users:\n  - name: local\n    passwordFile: ${fileWith("old")}\n    roles: [root]\n`)}`,
+    ]);
+    const readAs = (name: string, password = "old") =>
+      outcomeOf(stage.client(standby.url, { name, password }).call("range", { key: bytes("key") }));
+    const becomes = (text: string, name: string, password?: string) =>
+      until(
+        `${name}: ${text}`,
+        () => Bun.sleep(500).then(async () => (await readAs(name, password)).includes(text)),
+        patienceMs,
+      );
+    const headers = { authorization: `Basic ${btoa("root:secret")}` };
+    await untilCaughtUp(standby);
+    expect(await readAs("ann")).toBe("accepted");
+    expect(await readAs("local")).toContain("authentication failed");
+    expect(await outcomeOf(contentsOf(stage.client(standby.url)))).toContain("user name is empty");
+    const copy = stage.client(standby.url, root);
+    expect(await outcomeOf(copy.call("userDelete", { name: "ann" }))).toContain("change them there");
+    expect(await outcomeOf(copy.call("authDisable", {}))).toContain("change them there");
+    await untilCondition(standby.url, "setup-file", "verified", headers);
+
+    await source.call("userChangePassword", { name: "ann", password: "new" });
+    await source.call("userDelete", { name: "eve" });
+    await source.call("userRevokeRole", { name: "bob", role: "reader" });
+    await becomes("permission denied", "bob");
+    expect([await readAs("ann", "new"), await readAs("ann"), await readAs("eve")]).toEqual([
+      "accepted",
+      expect.stringContaining("authentication failed"),
+      expect.stringContaining("authentication failed"),
+    ]);
+
+    // The next snapshot has to wait. etcd 3.4 does not reveal this change at all.
+    await source.call("userChangePassword", { name: "ann", password: "newest" });
+    if (release !== "3.4") await becomes("password logins are suspended", "ann", "new");
+    await stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce).result();
+    expect(await readAs("ann", "newest")).toBe("accepted");
+    await until("the file is applied", async () => (await copy.call("userList", {})).users.includes("local"));
+    expect(await readAs("local")).toBe("accepted");
+  },
+);
+
+isolatedTest(
+  import.meta.path,
+  "a standby of a protected source rejects other machines without credentials",
+  async () => {
+    await using stage = new Stage();
+    for (const words of ["link set lo up", "address add 192.0.2.1/32 dev lo"])
+      runToEnd(["ip", ...words.split(" ")]);
+    const etcd = await stage.own(quickEtcd());
+    await put(stage.client(etcd.url), "key");
+    const url = "http://192.0.2.1:2379";
+    const flags = [
+      `--standby-of=${etcd.url}`,
+      "--listen-client-urls=http://0.0.0.0:2379",
+      `--advertise-client-urls=${url}`,
+    ];
+    const standby = await stage.own(startKeelson({ port: 2379, flags }));
+    const remote = stage.client(url);
+    expect((await contentsOf(remote)).kvs).toHaveLength(1);
+
+    await enableAuth(stage.client(etcd.url), root.password);
+    await untilCondition(standby.url, "standby", "Clients on other machines are rejected", {}, patienceMs);
+    for (const call of [
+      () => contentsOf(remote),
+      () => remote.stream("snapshot", {}),
+      () => remote.call("userAdd", root),
+    ])
+      expect(await outcomeOf(call())).toContain("only loopback clients");
+    const gateway = await fetch(`${url}/v3/kv/range`, {
+      method: "POST",
+      body: JSON.stringify({ key: btoa("key") }),
+    });
+    expect(await gateway.text()).toContain("only loopback clients");
+    expect((await fetch(`${url}/api/v1/kv/key`)).ok).toBe(false);
+    expect((await contentsOf(stage.client(standby.url))).kvs).toHaveLength(1);
+
+    const login = ["--standby-user=root", `--standby-password-file=${fileWith(root.password)}`];
+    const openPeer = await startStandby(stage, etcd.url, [
+      ...login,
+      "--listen-peer-urls=http://192.0.2.1:2380",
+    ]);
+    await untilCondition(openPeer.url, "standby", "anyone who can reach http://192.0.2.1:2380");
+  },
+);
