@@ -1,5 +1,5 @@
 /** An obvious model of a live migration into the store, in front of the models of the keys and the users. */
-import { equals, fromBinary } from "@bufbuild/protobuf";
+import { create, equals, fromBinary } from "@bufbuild/protobuf";
 import { toBinaryString } from "../../src/base/bytes";
 import type { RefusalName } from "../../src/base/errors";
 import { leaseTtlSecondsMax } from "../../src/base/limits";
@@ -35,6 +35,8 @@ export class MigrationModel {
     "refused writes": 0,
   };
   isRunning = false;
+  /** The TTL of a lease that imported keys refer to, but that was not granted. */
+  placeholderTtlSeconds: number = leaseTtlSecondsMax;
   #last: MoveInRequest | undefined;
   #parts: Uint8Array[] = [];
   /** The pending resets, by the id of their restore. */
@@ -78,6 +80,12 @@ export class MigrationModel {
     return reset !== undefined;
   }
 
+  /** Uses up a step number, so that the next step of the current sender fails. */
+  skipStep(): void {
+    this.#last = create(MoveInRequestSchema, { step: (this.#last?.step ?? -1n) + 1n });
+    this.#parts = [];
+  }
+
   /** No other step may have come between the saving of the store and its reset. */
   #isResetDue(id: string): boolean {
     return this.isRunning && this.#resets.get(id)?.step === Number(this.#last!.step) + 1;
@@ -110,7 +118,7 @@ export class MigrationModel {
     }
     for (const [at, record] of batch.records.entries()) {
       const { key, value, lease, modRevision, createRevision, version } = fromBinary(KeyValueSchema, record);
-      if (lease !== 0n && !keys.leases.has(lease)) grant(lease, leaseTtlSecondsMax);
+      if (lease !== 0n && !keys.leases.has(lease)) grant(lease, this.placeholderTtlSeconds);
       keys.adopt({
         key: toBinaryString(key),
         value: toBinaryString(value),

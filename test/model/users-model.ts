@@ -73,6 +73,12 @@ export class UsersModel {
     this.#replaceUsers(source, level);
   }
 
+  /** A standby ends the logins of the users whose passwords may have changed on its source. */
+  endLoginsExcept(verified: readonly string[]): void {
+    for (const name of this.#users.keys())
+      if (!verified.includes(name)) this.#passwordSetAt.set(name, this.revision);
+  }
+
   #takeFrom(other: UsersModel): void {
     this.enabled = other.enabled;
     this.revision = other.revision;

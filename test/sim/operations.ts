@@ -547,6 +547,10 @@ export class Operations {
       asked === 0 || operation.kind === "getSerializable" || asked >= operation.shownCompacted,
       () => `P14: ${operation.description} was answered, ${operation.shownCompacted} was compacted before`,
     );
+    claim(
+      !truth.standby.partialRevisions.has(revision),
+      () => `standby: ${operation.description} was served from a partial copy`,
+    );
     const expected = truth.model.rangeAt(request, revision);
     claim(
       sameRecords(fields.pieces(2), expected.records) &&

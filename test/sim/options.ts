@@ -139,6 +139,8 @@ export interface SimulationOptions {
   readonly backups: boolean;
   /** Whether the run begins with a live migration into the cluster. */
   readonly migration: boolean;
+  /** Whether the cluster starts as a standby. */
+  readonly standby: boolean;
   /** The leader priorities of the hosts, in turn. Empty if all are 0. */
   readonly priorities: readonly number[];
   readonly workload: WorkloadOptions;
@@ -151,6 +153,21 @@ export interface Overrides {
 }
 
 export function drawOptions(seed: number, seconds: number, overrides: Overrides = {}): SimulationOptions {
+  const options = drawPlainOptions(seed, seconds, overrides);
+  if (!runsStandby(seed)) return options;
+  // Older releases have no standby, and the judge of backups knows no delays.
+  const { upgrade: _upgrade, ...faults } = options.faults;
+  // A standby rejects writes, and its runs are long because they wait for paced snapshots.
+  const workload = { ...options.workload, operationsPerSecond: 40 };
+  return { ...options, faults, workload, standby: true, migration: false, backups: false };
+}
+
+/** These seeds are odd, so they do not record their whole history. No test of another feature pins one of them. */
+export function runsStandby(seed: number): boolean {
+  return seed > 200 && seed % 10 === 7;
+}
+
+function drawPlainOptions(seed: number, seconds: number, overrides: Overrides): SimulationOptions {
   const rng = new SeededRng(seed).fork(77);
   const pick = <Item>(items: readonly Item[]): Item => items[rng.below(items.length)]!;
   const electionTicks = pick([5, 8, 10, 10, 15]);
@@ -257,6 +274,7 @@ export function drawOptions(seed: number, seconds: number, overrides: Overrides 
       !recordsHistory(seed) &&
       (faults.upgrade === undefined || olderLevelOf({ seed }) === recordsLevel) &&
       new SeededRng(seed).fork(9325).below(2) === 0,
+    standby: false,
     priorities: drawPriorities(seed),
     workload: {
       operationsPerSecond: 320 + rng.below(60),

@@ -6,7 +6,7 @@ import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { SingleBar } from "cli-progress";
 import { runManagedSeed } from "./managed/run-seed";
-import { faultFamilies, parseFamilies } from "./options";
+import { faultFamilies, parseFamilies, runsStandby } from "./options";
 import { plantedBugs } from "./planted-bugs";
 import { seedsFor } from "./planted-seeds";
 import { runPool, type SeedResult } from "./pool";
@@ -18,6 +18,7 @@ const usage = `bun run sim -- [options]
   --seeds A..B      seeds to run; default: 1..300. --random begins anywhere
   --seconds S       virtual seconds under faults, for each seed; default: 60
   --managed         machines in managed mode, with wiped, damaged and rolled-back disks, and size changes
+  --standby         only those of the seeds that run a standby cluster
   --seed N          one seed, in this process
   --trace           with --seed: prints what happens
   --without F,…     without these families of faults: ${faultFamilies.join(", ")}
@@ -34,6 +35,7 @@ const { values } = parseArgs({
   options: {
     seeds: { type: "string", default: "1..300" },
     managed: { type: "boolean", default: false },
+    standby: { type: "boolean", default: false },
     random: { type: "boolean", default: false },
     seconds: { type: "string" },
     seed: { type: "string" },
@@ -94,8 +96,9 @@ function* requests(): Generator<SeedRequest> {
   if (match === null) throw new Error(`--seeds wants A..B, not ${values.seeds}`);
   const [from, to] = [Number(match[1]), Number(match[2])];
   const offset = values.random ? Math.floor(Math.random() * 1_000_000_000) : 0;
-  for (let seed = from; seed <= to; seed++) {
-    yield { seed: seed + offset, seconds, ...overrides, twice: every > 0 && (seed - from) % every === 0 };
+  for (let seed = from, count = 0; seed <= to; seed++) {
+    if (values.standby && !runsStandby(seed + offset)) continue;
+    yield { seed: seed + offset, seconds, ...overrides, twice: every > 0 && count++ % every === 0 };
   }
 }
 

@@ -43,6 +43,7 @@ import { SimulatedQuotas } from "./quotas";
 import { Recorder } from "./recorder";
 import { Referee } from "./referee";
 import { SimulatedRestores } from "./restores";
+import { SimulatedStandby } from "./standby/standby";
 import { listen } from "./taps";
 import { Safeguards } from "./safeguards";
 import { emitUnhandledRejections, setTraps } from "./traps";
@@ -124,6 +125,7 @@ export class Simulation {
   readonly #hashChecks: HashChecks | undefined;
   readonly #rowForms = new RowForms();
   readonly #savedIndexes = new SavedIndexes((error) => this.fail(error));
+  readonly #standby: SimulatedStandby | undefined;
   #migration: SimulatedMigration | undefined;
   /** The host whose event is being handled. */
   #current: SimulatedHost | undefined;
@@ -255,7 +257,27 @@ export class Simulation {
         fail: (error) => this.fail(error),
       });
     }
+    if (options.standby) this.#standby = this.#createStandby();
     this.#addFounders();
+  }
+
+  #createStandby(): SimulatedStandby {
+    return new SimulatedStandby({
+      options: this.options,
+      clock: this.clock,
+      truth: this.truth,
+      leases: this.leases,
+      serving: () => this.#serving(),
+      leader: () => this.referee.leader(),
+      restart: (host) => {
+        this.crash(host, false);
+        this.clock.after(2_000, () => this.startHost(host));
+      },
+      pass: (durationMs, until) => this.#pass(durationMs, until),
+      promoted: () => this.#startAdministrators(),
+      trace: (what) => this.trace(undefined, `standby: ${what}`),
+      fail: (error) => this.fail(error),
+    });
   }
 
   #addFounders(): void {
@@ -307,6 +329,7 @@ export class Simulation {
             costFactor: costFactorOf(run),
           },
           learnersMax: 2,
+          hasStandbySource: run.standby,
         },
       },
       {
@@ -491,7 +514,7 @@ export class Simulation {
       this.#asking = undefined;
       return write(operation, kind, author);
     };
-    member.propose = (operation, author) => {
+    member.propose = (operation, author, term) => {
       if (operation.case === "leaseRevoke" && operation.value.expiredInTerm !== 0n) {
         const { id, expiredInTerm } = operation.value;
         this.#guarded(() => this.leases.askedToExpire(host, member.leases, id, expiredInTerm));
@@ -499,12 +522,15 @@ export class Simulation {
       if (operation.case === "clusterVersion" && operation.value.featureLevel > olderLevelOf(this.options))
         this.#guarded(() => this.#levelMayRise(member));
       const asking = asked.get(operation);
+      // Other runs omit the term, because their recorded seeds were found without it.
+      const onlyInTerm = this.options.standby ? term : undefined;
       // Proposals that are refused before they get a sequence number throw here, so they do not count.
-      const outcome = propose(operation, author);
+      const outcome = propose(operation, author, onlyInTerm);
       sequence++;
       if (asking !== undefined) operations.set(sequence, asking);
       return outcome;
     };
+    this.#standby?.engines.attach(host, member);
     this.#moved = true;
     this.trace(host, `is there, at ${member.state.appliedIndex}`);
   }
@@ -719,6 +745,7 @@ export class Simulation {
             this.leases.grantApplied(by.member.leases, result.id, result.ttlSeconds);
           if (step !== undefined) this.#stepped(step);
           this.#migration?.applied(by, state, result, step !== undefined);
+          this.#standby?.applied(by, state, result, step);
         }),
       configurationApplied: (_state, index, _term, change, isMade) =>
         this.#guarded(() => {
@@ -776,13 +803,7 @@ export class Simulation {
     try {
       for (const host of this.hosts) this.startHost(host);
       this.#warmUp();
-      if (this.options.migration) this.#migrate();
-      else this.#load();
-      this.faults.start();
-      if (!this.options.migration) {
-        this.#startAdministrators();
-        this.#quotas?.start();
-      }
+      this.#startLoadAndFaults();
       // The judges of backups and watches know only one history.
       if (!this.#migration?.resets) this.#backups?.start();
       this.#encryption?.start();
@@ -890,6 +911,17 @@ export class Simulation {
     claim(there, "P21: no leader appeared in a cluster without faults");
   }
 
+  #startLoadAndFaults(): void {
+    const { migration, standby } = this.options;
+    this.#standby?.start();
+    if (migration) this.#migrate();
+    else this.#load();
+    this.faults.start();
+    if (migration) return;
+    if (!standby) this.#startAdministrators();
+    this.#quotas?.start();
+  }
+
   #migrate(): void {
     this.#migration = new SimulatedMigration({
       options: this.options,
@@ -928,10 +960,10 @@ export class Simulation {
     });
   }
 
-  #heal(): void {
-    this.trace(undefined, "everything heals");
+  #stopFaults(): void {
     this.faults.stop();
     this.#migration?.stopFaults();
+    this.#standby?.stopFaults();
     this.#restores?.stop();
     this.#encryption?.stop();
     this.#quotas?.heal();
@@ -945,6 +977,11 @@ export class Simulation {
       capacity: 10_000,
       pieceBytes: 1_000_000,
     };
+  }
+
+  #heal(): void {
+    this.trace(undefined, "everything heals");
+    this.#stopFaults();
     const startAll = (): void => {
       for (const host of this.hosts) this.startHost(host);
       this.#upgradeRefused();
@@ -957,13 +994,16 @@ export class Simulation {
       this.#belonging().every(({ services }) => services !== undefined),
     );
     this.#mustCome("the end of the migration", () => this.#migration?.isDone ?? true);
+    this.#standby?.finish();
+    // A standby without a complete copy cannot be promoted. It accepts no writes, and expires no leases.
+    const isWritable = !this.truth.standby.isActive;
     // With the smallest appends, a cluster may commit less than the clients offer, and would never clear a backlog.
     const hasBacklog = this.#belonging().some(({ member }) => {
       const { lastIndex = 0, commit = 0 } = member?.raft.briefStatus() ?? {};
       return lastIndex - commit > backlogEntriesMax;
     });
     if (hasBacklog) this.#loaded = false;
-    for (const host of this.#belonging()) this.#mustWrite(host);
+    if (isWritable) for (const host of this.#belonging()) this.#mustWrite(host);
     this.#loaded = false;
     this.users.stop();
     this.safeguards.stop();
@@ -977,10 +1017,7 @@ export class Simulation {
     this.#restores?.allowCleanup();
     this.#mustCome("restores are cleaned up", () => this.#restores?.areCleanedUp ?? true);
     this.#mustCome("re-encryption is done", () => this.#encryption?.areDone ?? true);
-    const longestMs = (this.leases.longestMs * 1.3 + 5 * this.options.electionTimeoutMs) * 1.3;
-    this.#pass(longestMs + 5_000, () => this.leases.leftOver().length === 0);
-    const left = this.leases.leftOver();
-    claim(left.length === 0, () => `P15: leases ${left} are not revoked though nobody renews them`);
+    if (isWritable) this.#awaitLeaseExpiry();
     this.#backups?.finish(() => this.#mustWrite(this.#belonging()[0]!));
     if (this.options.priorities.length > 0) this.#settleLeadership();
     this.#mustCome("all members are at the same entry", () => this.#converged());
@@ -999,6 +1036,13 @@ export class Simulation {
     const { problems, counts } = checkByRevision(this.#recorder.history(this.truth));
     this.#judged = counts;
     claim(problems.length === 0, () => `P2 (whole history): ${problems.slice(0, 3).join("\n")}`);
+  }
+
+  #awaitLeaseExpiry(): void {
+    const longestMs = (this.leases.longestMs * 1.3 + 5 * this.options.electionTimeoutMs) * 1.3;
+    this.#pass(longestMs + 5_000, () => this.leases.leftOver().length === 0);
+    const left = this.leases.leftOver();
+    claim(left.length === 0, () => `P15: leases ${left} are not revoked though nobody renews them`);
   }
 
   #settleLeadership(): void {
@@ -1094,6 +1138,7 @@ export class Simulation {
     add("encryption", this.#encryption?.counts ?? {});
     add("restore", this.#restores?.counts ?? {});
     add("migration", { ...this.#migration?.counts, ...this.truth.migration.counts });
+    add("standby", this.#standby?.counts ?? {});
     add("watch", this.watchers.counts);
     add("lease", this.leases.counts);
     add("history", this.#judged);

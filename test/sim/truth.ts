@@ -15,6 +15,7 @@ import { MigrationModel } from "../model/migration-model";
 import { QuotasModel } from "../model/quotas-model";
 import { RestoresModel } from "../model/restores-model";
 import { SafeguardsModel } from "../model/safeguards-model";
+import { StandbyModel } from "../model/standby-model";
 import { UsersModel } from "../model/users-model";
 import { differenceOf, type ObservedResult, type Outcome } from "./compare";
 import { claim } from "./violation";
@@ -42,6 +43,7 @@ export class Truth implements CheckerTruth {
   readonly users = new UsersModel();
   readonly restores = new RestoresModel(this.safeguards, this.users);
   readonly migration = new MigrationModel(this.model, this.users, this.safeguards);
+  readonly standby = new StandbyModel(this.migration);
   /** The revisions that were written while guest had no permission. */
   readonly hiddenFromGuest = new Set<Revision>();
   /** The changes of all revisions in order, for the watch checker. A restore skips revisions. */
@@ -72,7 +74,7 @@ export class Truth implements CheckerTruth {
     return this.model.revision;
   }
   get compactedRevision(): Revision {
-    return this.model.compacted;
+    return Math.max(this.model.compacted, this.standby.partialUntil);
   }
   /** Returns the index of the entry that wrote a revision. */
   indexOf(revision: Revision): LogIndex {
@@ -173,7 +175,8 @@ export class Truth implements CheckerTruth {
         created: version.version === 1,
         record: Buffer.from(modelRecord(version), "latin1"),
       }));
-      this.log.push({ revision, changes });
+      // No watcher may receive the rows of a partial copy.
+      if (!this.standby.isInGap(revision)) this.log.push({ revision, changes });
       this.#indexOfRevision.set(revision, index);
     }
   }
@@ -202,7 +205,7 @@ export class Truth implements CheckerTruth {
   #outcome(term: Term, command: Command | undefined): Outcome {
     const { model } = this;
     if (command === undefined) return { kind: "other", revision: model.revision };
-    const migrated = this.migration.apply(command);
+    const migrated = this.standby.apply(command);
     if (migrated !== undefined) return migrated;
     const { operation } = command;
     if (operation.case === "alarm" && this.users.refusalOf(command) === undefined) {

@@ -4,16 +4,15 @@
  */
 import { create } from "@bufbuild/protobuf";
 import { nobody } from "../../../src/api/caller";
-import { isRefusal, messageOf } from "../../../src/base/errors";
+import { messageOf } from "../../../src/base/errors";
 import type { Revision } from "../../../src/base/ids";
 import { SeededRng } from "../../../src/base/rng";
 import { chooseTarget } from "../../../src/migration/choose-target";
-import { FellBehind } from "../../../src/migration/follower";
 import type { BatchLimits } from "../../../src/migration/importer";
 import { releaseTarget } from "../../../src/migration/release";
 import { LiveMigration } from "../../../src/migration/live-migration";
 import { sleep } from "../../../src/migration/ports";
-import { answerOf, Store } from "../../../src/migration/store";
+import type { Store } from "../../../src/migration/store";
 import type { Display } from "../../../src/migration/target";
 import { decodeCommand } from "../../../src/member/requests/command-codec";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
@@ -27,7 +26,7 @@ import type { SimulationOptions } from "../options";
 import type { Truth } from "../truth";
 import { claim, Violation } from "../violation";
 import { checkCopy, checkHistory } from "./checks";
-import { type CommandProcess, type Server, SimulatedClient } from "./client";
+import { isExpected, type Run, storeOf } from "./command";
 import { SimulatedSource } from "./source";
 import { TargetServer } from "./target";
 
@@ -43,11 +42,6 @@ interface MigrationContext {
   readonly ended: () => void;
   readonly trace: (what: string) => void;
   readonly fail: (error: unknown) => void;
-}
-
-interface Run extends CommandProcess {
-  readonly interruption: AbortController;
-  hasTarget: boolean;
 }
 
 export class SimulatedMigration {
@@ -322,20 +316,4 @@ export class SimulatedMigration {
     const endpoints = serving().map(({ name }) => name);
     return storeOf("--to", endpoints, run, new TargetServer(run.clock, run.rng, serving, truth.model));
   }
-}
-
-function storeOf(flag: Store["flag"], endpoints: readonly string[], run: Run, server: Server): Store {
-  const options = { endpoints, login: { name: "root", password: "" } };
-  return new Store(flag, options, run.interruption.signal, undefined, {
-    clock: run.clock,
-    connect: (given) => new SimulatedClient(given, run, server),
-  });
-}
-
-/** Faults may make the command give up. It must never find that the copy differs, or that it sent invalid data. */
-function isExpected(error: unknown, signal: AbortSignal): boolean {
-  if (error instanceof FellBehind || (signal.aborted && error === signal.reason)) return true;
-  const answer = answerOf(error);
-  if (answer !== undefined) return !isRefusal(answer, "badMove");
-  return error instanceof Error && isExpected(error.cause, signal);
 }

@@ -23,19 +23,21 @@ import type { Operation } from "../../../src/state/test-support";
 import { KvModel, modelRecord, type ModelVersion } from "../../model/kv-model";
 import type { Handlers, Server } from "./client";
 
-interface SourceOptions {
+export interface SourceOptions {
   readonly rng: Rng;
   readonly keys: number;
   readonly auth: "none" | "disabled" | "enabled";
   readonly newLeaseId: () => LeaseId;
+  /** Whether some of the random changes are compactions. By default, the seed decides. */
+  readonly compacts?: boolean;
 }
 
-const clusterId = 0xe7cdn;
 const everything = { key: Uint8Array.of(0), rangeEnd: Uint8Array.of(0) };
 
 export class SimulatedSource implements Server {
   readonly getsLateRequests = false;
   readonly model = new KvModel();
+  clusterId = 0xe7cdn;
   isFrozen = false;
   auth: AuthContents = { enabled: false, revision: 1n, users: [], roles: [] };
   readonly #options: SourceOptions;
@@ -48,7 +50,7 @@ export class SimulatedSource implements Server {
   constructor(options: SourceOptions) {
     const { rng } = options;
     this.#options = options;
-    this.#compacts = rng.below(4) > 0;
+    this.#compacts = options.compacts ?? rng.below(4) > 0;
     this.changeUsers();
     for (let left = [0, 20, 300, 300][rng.below(4)]!; left > 0; left--) this.write();
   }
@@ -56,6 +58,12 @@ export class SimulatedSource implements Server {
   /** Makes one random change, unless the source is frozen. */
   write(): void {
     if (!this.isFrozen) this.model.apply(create(CommandSchema, { operation: this.#operation() }));
+  }
+
+  compact(revision: Revision): void {
+    const { model } = this;
+    if (this.isFrozen || revision <= Math.max(0, model.compacted)) return;
+    [this.#formerCompacted, model.compacted] = [model.compacted, revision];
   }
 
   changeUsers(): void {
@@ -146,12 +154,12 @@ export class SimulatedSource implements Server {
   }
 
   serve(_endpoint: string | undefined, work: (handlers: Handlers) => Promise<unknown>): Promise<unknown> {
-    const { model, auth } = this;
+    const { model, auth, clusterId } = this;
     const header = { clusterId, revision: BigInt(model.revision) };
     const names = (all: readonly { name: Uint8Array }[]) =>
       all.map(({ name }) => Buffer.from(name).toString());
     return work({
-      status: () => ({ header }),
+      status: () => ({ header, errors: this.isFrozen ? [`memberID:${freezeMemberId} alarm:CORRUPT`] : [] }),
       range(request) {
         const range = model.range(request);
         if (typeof range === "string") throw refuse(range);
@@ -173,6 +181,20 @@ export class SimulatedSource implements Server {
       }),
       userList: () => ({ users: names(auth.users) }),
       roleList: () => ({ roles: names(auth.roles) }),
+      userGet({ name }) {
+        const user = auth.users[names(auth.users).indexOf(name)];
+        if (user === undefined) throw refuse("userNotFound");
+        return { roles: user.roles };
+      },
+      roleGet({ role: name }) {
+        const role = auth.roles[names(auth.roles).indexOf(name)];
+        if (role === undefined) throw refuse("roleNotFound");
+        return { perm: role.keyPermission };
+      },
+      authenticate() {
+        if (!auth.enabled) throw refuse("authNotEnabled");
+        return { header };
+      },
       authStatus: () => ({ enabled: auth.enabled, authRevision: auth.revision }),
     });
   }

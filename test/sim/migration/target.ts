@@ -5,6 +5,7 @@ import { isRefusal } from "../../../src/base/errors";
 import type { Rng } from "../../../src/base/rng";
 import type { Clock } from "../../../src/base/ports";
 import { MigrationService } from "../../../src/service/rpc/migration";
+import type { StandbyTakeover } from "../../../src/service/standby/takeover";
 import type { WatchRequest } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { KvModel } from "../../model/kv-model";
 import type { SimulatedHost } from "../host";
@@ -24,6 +25,7 @@ export class TargetServer implements Server {
     private readonly rng: Rng,
     private readonly serving: () => readonly SimulatedHost[],
     private readonly model: KvModel,
+    private readonly takeoverOf?: (host: SimulatedHost) => StandbyTakeover,
   ) {}
 
   /** The watch checker compares the members' events with this model. */
@@ -51,7 +53,7 @@ export class TargetServer implements Server {
     };
     checkConnection();
     host.enter(life, () => {
-      void work(handlersOf(host))
+      void work(handlersOf(host, this.takeoverOf?.(host)))
         // The real client logs in again and repeats the call.
         .then(resolve, (error: unknown) =>
           reject(isRefusal(error, "authOldRevision") ? connectionLost() : error),
@@ -62,12 +64,15 @@ export class TargetServer implements Server {
   }
 }
 
-function handlersOf(host: SimulatedHost): Handlers {
+function handlersOf(host: SimulatedHost, takeover: StandbyTakeover | undefined): Handlers {
   const member = host.member!;
   const { kv, lease, maintenance } = host.services!;
   return {
     moveIn: (request) =>
-      new MigrationService(member, noAudit).moveIn(request, new PlainCall(loggedIn(member, "root"))),
+      new MigrationService(member, noAudit, false, takeover).moveIn(
+        request,
+        new PlainCall(loggedIn(member, "root")),
+      ),
     range: (request) => kv.range(request, ownCall),
     leaseLeases: (request) => lease.leaseLeases(request, ownCall),
     alarm: (request) => maintenance.alarm(request, ownCall),
