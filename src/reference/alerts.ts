@@ -18,6 +18,7 @@ const groups: Readonly<Record<string, readonly [heading: string, link: string]>>
   "keelson-storage": ["Storage", "[Space and quotas](space.md) and [Troubleshooting](troubleshooting.md)"],
   "keelson-quotas": ["Quotas", "[Quotas](space.md#quotas)"],
   "keelson-backups": ["Backups", "[Monitor backups](backups.md#monitor-backups)"],
+  "keelson-standby": ["Standby cluster", "[Monitor a standby](standby.md#monitor-a-standby)"],
   "keelson-certificates": ["Certificates", "[TLS and certificates](tls.md)"],
   "keelson-encryption": ["Encryption at rest", "[Encryption at rest](encryption.md)"],
   "keelson-managed": ["Managed mode", "[Members](members.md) and the [wait reasons](states.md#wait-reasons)"],

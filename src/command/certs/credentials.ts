@@ -20,6 +20,7 @@ import { getBody, NotServed, sendRequest } from "../rest-request";
 import { stableCaBundle } from "./ca-bundle";
 import { clientName, folderPath } from "./certs";
 import { keyMode, type Output, write } from "./files";
+import { refusals } from "../../base/errors";
 
 /** The command is usually run right after the members were started. */
 const formingTimeoutMs = 30_000;
@@ -98,7 +99,7 @@ export const credentialsCommand = command({
     else for (const name of names) if (userOf(name) === undefined) say(missingUserWarning(name));
     if (secrets.length > 1) say(rotationNote);
     const passwordFile = join(dir, "root.password");
-    const setsPassword = flags.resetPassword === true || userOf("root")?.passwordUnset === true;
+    const setsPassword = flags.resetPassword === true || (await needsPassword(userOf("root"), remote, say));
     if (setsPassword) await resetPassword(remote, passwordFile);
     const written = { endpoints, caFile, ...(setsPassword && { passwordFile }), clients };
     const secretFile = resolve(flags.clusterSecretFile ?? secretFileVariable(process.env)!.text);
@@ -107,6 +108,20 @@ export const credentialsCommand = command({
     );
   },
 });
+
+async function needsPassword(
+  root: UserList["users"][number] | undefined,
+  remote: Remote,
+  say: (line: string) => void,
+): Promise<boolean> {
+  if (root?.passwordUnset !== true) return false;
+  const { errors } = await getBody<{ errors: string[] }>(remote, "/status");
+  if (!errors.includes(refusals.standby.text)) return true;
+  say(
+    "no password was generated, because a standby copies root's from its source; if the source has authentication disabled, pass --reset-password",
+  );
+  return false;
+}
 
 async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promise<string[]> {
   const deadlineMs = performance.now() + formingTimeoutMs;

@@ -363,7 +363,7 @@ async function release(call: MigrateCall): Promise<void> {
   printFacts(flags, { ...released });
   say(
     "snapshot" in released
-      ? "the cluster now accepts writes. Make sure that the source stays stopped, or both clusters will accept writes"
+      ? "the cluster now accepts writes. Point the clients at it; those whose certificates were revoked on the source need new ones here too"
       : "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
   );
 }

@@ -216,17 +216,6 @@ groups:
           description: Run keelson status, or open Backups in the console, for the cause.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonbackupoverdue
 
-      - alert: KeelsonStandbyNotFollowing
-        expr: |
-          max by (namespace, job) (keelson_condition{job=~".*keelson.*", name="standby", state="failed"}) == 1
-        for: 2m
-        labels: { severity: warning }
-        annotations:
-          summary: The standby {{ $labels.job }} is behind its source, has stopped following, or is misconfigured.
-          description: Run keelson status for the cause. If the source was restored or replaced, the standby may have the only good copy.
-          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonstandbynotfollowing
-
-      # Each member reports an upper bound, so the lowest is the most accurate.
       - alert: KeelsonRecoveryPointTooOld
         expr: |
           min by (namespace, job, destination) (keelson_snapshot_recovery_point_age_seconds{job=~".*keelson.*"})
@@ -259,6 +248,19 @@ groups:
           description: If all volumes are lost, the data cannot be recovered. Configure a backup schedule.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonbackupsnotscheduled
 
+  - name: keelson-standby
+    rules:
+      - alert: KeelsonStandbyNotFollowing
+        expr: |
+          max by (namespace, job) (keelson_condition{job=~".*keelson.*", name="standby", state="failed"}) == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The standby {{ $labels.job }} is behind its source, has stopped following, or is misconfigured.
+          description: Run keelson status for the cause. If the source was restored or replaced, the standby may have the only good copy.
+          runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonstandbynotfollowing
+
+      # Each member reports an upper bound, so the lowest is the most accurate.
   - name: keelson-certificates
     rules:
       - alert: KeelsonCertificateExpiring

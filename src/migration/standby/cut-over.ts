@@ -95,6 +95,7 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
         display.say(
           "warning: the source's latest passwords and revocations were not copied; the earlier passwords become valid again",
         );
+      display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
       const standby = { action: Action.RELEASE, run: this.run };
       const found = await store.call("moveIn", { standby }, hashTimeoutMs);

@@ -42,7 +42,7 @@ const findings = {
   ),
   /** When the last full comparison with the source started, and the revision at that time. */
   compared: optional(Type.Object({ atMs: Type.Number(), revision: Type.Number() })),
-  /** Why the standby has stopped following for good. It names no key, because every user can read it. */
+  /** Why the standby has stopped following permanently. It names no key, because every user can read it. */
   divergence: optional(Type.String()),
   /** A restore may have raised the source's revision, and a promotion must exceed what its clients have seen. */
   divergedSourceRevision: optional(Type.Number()),

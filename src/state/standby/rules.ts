@@ -21,7 +21,7 @@ export function mayBecomeStandby({ standby: { record }, store, leases, auth, mig
 }
 
 export function refusalOnStandby(
-  { access, takeover }: StandbyRecord,
+  { access, takeover, divergence }: StandbyRecord,
   { operation, byMember }: Command,
 ): RefusalName | undefined {
   switch (operation.case) {
@@ -34,6 +34,8 @@ export function refusalOnStandby(
     }
     case "auth":
     case "setup": {
+      // A standby that has stopped copies no users, so access can only be withdrawn locally.
+      if (divergence !== undefined) return undefined;
       const scope =
         operation.case === "auth" ? scopeOfChange(operation.value) : scopeOfSetup(operation.value);
       // If the source has authentication disabled, the standby may require it, and then has its own root.

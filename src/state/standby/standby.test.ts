@@ -100,6 +100,8 @@ test.each([
     const cluster = new Cluster().begin();
     cluster.save({ access: { version: "1", revision: 1, hasUsers, isEnabled, verifiedUsers: [] } });
     expect(["root", "app"].map((name) => cluster.send(addUser(name)))).toEqual(outcomes);
+    cluster.save({ divergence: "the source was restored" });
+    expect(cluster.send(addUser("local"))).toBe("applied");
   },
 );
 

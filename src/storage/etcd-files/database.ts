@@ -12,7 +12,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
 import { type BoltFile, BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
-import { savedGenerations, savedRestoreRevision } from "./own-bucket";
+import { ownFacts, savedGenerations, savedRestoreRevision } from "./own-bucket";
 import type { DataKeys } from "../../base/crypto/data-keys";
 
 const newestMinorVersion = 7;
@@ -123,8 +123,10 @@ export class EtcdDatabase {
 
   auth(): AuthContents {
     const { bolt } = this;
+    // The applied index is 0 until etcd or etcdutl writes to the file.
+    const hasOwnAuth = this.appliedIndex === 0 && ownFacts(bolt, 0)?.hasOwnAuth === true;
     return {
-      enabled: bolt.get(buckets.auth, authKeys.enabled)?.[0] === 1,
+      enabled: hasOwnAuth || bolt.get(buckets.auth, authKeys.enabled)?.[0] === 1,
       revision: BigInt(this.#number(buckets.auth, authKeys.revision) || 1),
       users: Array.from(bolt.entries(buckets.users), ({ value }) => this.#decode(UserSchema, value)),
       roles: Array.from(bolt.entries(buckets.roles), ({ value }) => this.#decode(RoleSchema, value)),

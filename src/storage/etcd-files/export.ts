@@ -67,11 +67,14 @@ export function planExport(
   const facts = { appliedIndex, appliedTerm, revision, compactedRevision, members };
   const settingRows = new SettingRows(journal, storedKinds);
   const decoded = settings.map((row) => settingRows.decode(row));
-  const standby = decoded.find(({ name }) => name === standbyKind.name);
-  if (lacksCopy(standby && standbyKind.codec.decode(standby.value), revision)) throw refuse("standbyCopying");
+  const standbyRow = decoded.find(({ name }) => name === standbyKind.name);
+  const standby = standbyRow && standbyKind.codec.decode(standbyRow.value);
+  if (lacksCopy(standby, revision)) throw refuse("standbyCopying");
   const exported = new ExportedSettings(decoded);
   const keys = new KeyBucket(journal, exported.takeValue(bumpsKind) ?? [], step);
-  const auth = authBuckets(exported);
+  const authState = exported.takeValue(authStateKind) ?? initialAuthState;
+  const hasOwnAuth = authState.enabled && standby?.role === "standby" && standby.access?.isEnabled === false;
+  const auth = authBuckets({ ...authState, enabled: authState.enabled && !hasOwnAuth }, exported);
   let missingMarks = sums[otherTables.indexOf("time_marks")]![0];
   const parts = planBoltFile([
     keys,
@@ -81,7 +84,11 @@ export function planExport(
     bucketOf(buckets.members, added.members),
     ...[buckets.alarm, buckets.cluster, buckets.removedMembers].map((name) => bucketOf(name, [])),
     ownBucket({
-      facts: { ...facts, versions: sums.reduce((left, table) => left - table[0], rows.count) },
+      facts: {
+        ...facts,
+        ...(hasOwnAuth && { hasOwnAuth }),
+        versions: sums.reduce((left, table) => left - table[0], rows.count),
+      },
       results: results.map((row) => decodeResultRow(row, journal.sealer)),
       settings: exported.kept(),
       times: timesUpTo(database, revision, step).map((mark) => (missingMarks--, mark)),
@@ -189,8 +196,7 @@ function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
 }
 
 /** Translates users, roles and the auth state into etcd's buckets. */
-function authBuckets(settings: ExportedSettings): BucketSource[] {
-  const state = settings.takeValue(authStateKind) ?? initialAuthState;
+function authBuckets(state: typeof initialAuthState, settings: ExportedSettings): BucketSource[] {
   const revision = Buffer.alloc(8);
   revision.writeBigUInt64BE(state.revision);
   return [

@@ -47,6 +47,11 @@ export interface OwnFacts {
   readonly members: readonly string[];
   /** The number of key versions in the file, not counting the keyless placeholders that `--bump-revision` adds. */
   readonly versions?: number;
+  /**
+   * The file is from a standby that has authentication enabled, although its source does not. etcd's bucket has the
+   * source's setting, so that an etcd restored from the file accepts its clients. Keelson enables it again.
+   */
+  readonly hasOwnAuth?: true;
 }
 
 interface OwnContent {

@@ -1,15 +1,18 @@
 /** Who can read a standby. */
 import { expect, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { isolatedTest } from "../../deploy/containers/isolation";
 import { untilCondition } from "../../tools/conditions";
 import { ensureEtcd } from "../../tools/etcd";
 import { runToEnd } from "../../tools/install";
 import { scratchDir, startKeelson } from "../../tools/server";
-import { until } from "../../tools/until";
+import { until, untilAnswered } from "../../tools/until";
 import { atOnce, bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
 import { contentsOf, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
+import { startEtcdFrom } from "../../tools/etcd-restore";
+import { newSecureCluster, quickFlags } from "../../tools/secure-cluster";
+import { EtcdDatabase } from "../../../src/storage/etcd-files/database";
 
 await ensureEtcd();
 const root = { name: "root", password: "secret" };
@@ -76,6 +79,27 @@ test.each(etcdReleases)(
     expect(await readAs("local")).toBe("accepted");
   },
 );
+
+test("the snapshot of a secure standby has the source's authentication setting in etcd, and its own in Keelson", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  await put(stage.client(etcd.url), "key");
+  const cluster = await stage.own(
+    newSecureCluster({ size: 1, flags: [...quickFlags, `--standby-of=${etcd.url}`] }),
+  );
+  await cluster.launch(cluster.members[0]!);
+  const copy = stage.adopt(cluster.client(), (client) => client.close());
+  await untilAnswered("it has a copy", async () => (await contentsOf(copy)).kvs.length === 1, patienceMs);
+  const folder = scratchDir("standby");
+  await cluster.succeeds("credentials", `--dir=${folder}`);
+  expect(readdirSync(folder)).not.toContain("root.password");
+  const file = join(folder, "saved.db");
+  await cluster.succeeds(`snapshot save ${file}`);
+  const restored = await stage.own(startEtcdFrom(file));
+  expect((await contentsOf(stage.client(restored.url))).kvs).toHaveLength(1);
+  using database = new EtcdDatabase(file);
+  expect(database.auth().enabled).toBe(true);
+});
 
 isolatedTest(
   import.meta.path,
