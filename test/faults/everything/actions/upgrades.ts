@@ -12,6 +12,8 @@ import type { Action, World } from "../world";
 
 /** The last release that did not record which recipients a setup file listed. */
 export const ensureEarlierRelease = (): string => ensureReleased("0.5.0");
+/** The last release whose clusters 0.5.0 can join. Later ones have a higher feature level. */
+export const ensureJoinableRelease = (): string => ensureReleased("0.6.0");
 
 const startTimeoutMs = 60_000;
 
@@ -119,7 +121,7 @@ export const rollBackFileAfterUpgrade: Action = {
 /** A member applies a forced recovery under 0.5.0, which does not know that some times are lost. Then it is upgraded. */
 export const upgradeAfterForce: Action = {
   async run({ journal }) {
-    const cluster = await startCluster({ size: 1, kind: "keelson" });
+    const cluster = await startCluster({ size: 1, kind: "keelson", executable: ensureJoinableRelease() });
     try {
       const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
       await new RestoreClient(forced.clientUrl).ok("PUT", "/kv/key", "old");
@@ -134,7 +136,7 @@ export const upgradeAfterForce: Action = {
         (await listed(joiner)).every(({ learner }) => !learner),
       );
       await joiner.stop();
-      await joiner.start({ begin }, startTimeoutMs);
+      await joiner.start({ begin, executable: process.env["KEELSON_BINARY"] ?? "" }, startTimeoutMs);
       const answer = await journal.until("the upgraded member answers", async () => {
         const response = await new RestoreClient(joiner.clientUrl).send("GET", `/kv/key?time=${lostAt}`);
         return response.status < 500 && response.text();
