@@ -29,6 +29,8 @@ export class Epoch {
   /** The revisions to which the operator has asked to compact. */
   readonly compactions: number[] = [];
   isStopped = false;
+  /** The real time of its start, if it does not continue the previous history. */
+  replacedAt: string | undefined;
   readonly #kept = new Map<string, string>();
   readonly #clients: Promise<void>[] = [];
   readonly #inherited: readonly Operation[];
@@ -61,7 +63,8 @@ export class Epoch {
     );
   }
 
-  startWorkloads(rng: SeededRng): void {
+  /** The client that compacts stays at or below `compactionLimit`. */
+  startWorkloads(rng: SeededRng, compactionLimit: () => number): void {
     const { recorder, auditor, members } = this;
     const isStopped = (): boolean => this.isStopped;
     const newClient = () => new RecordingClient(recorder, members.endpoints, 4_000, 300);
@@ -75,7 +78,7 @@ export class Epoch {
           return isStopped();
         },
         get auditedRevision() {
-          return auditor.through;
+          return Math.min(auditor.through, compactionLimit());
         },
         pastInTxns: false,
         client: newClient,

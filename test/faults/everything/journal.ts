@@ -36,6 +36,12 @@ export const checkNames = [
   "safeguards hold",
   "members are as requested",
   "maintenance takes effect",
+  "standby equals its source",
+  "age of the standby is true",
+  "standby advances or names the cause",
+  "standby has the source's users",
+  "standby keeps its copy",
+  "state after a promotion",
 ] as const;
 export type CheckName = (typeof checkNames)[number];
 
@@ -63,6 +69,11 @@ export class Journal {
 
   get isOver(): boolean {
     return this.#isOver;
+  }
+
+  /** Allows more time for a long step, unless the seed has already failed. */
+  extend(durationMs: number): void {
+    if (this.problems.length === 0) this.#endMs += durationMs;
   }
 
   note(text: string): void {

@@ -146,6 +146,11 @@ export class Members {
     return this.all.filter((member) => !serving.includes(member));
   }
 
+  /** The client URLs of all machines, through the network of the faults. */
+  get forwardedUrls(): string[] {
+    return this.#clientPorts.map((port) => `https://127.0.0.1:${port}`);
+  }
+
   metricsUrl({ position }: ClusterMember): string {
     return `http://127.0.0.1:${this.#metricsPorts[position]}`;
   }
@@ -165,7 +170,7 @@ export class Members {
   serve(members: readonly ClusterMember[]): void {
     const endpoints = members.map(({ name, position }) => ({
       member: name,
-      url: `https://127.0.0.1:${this.#clientPorts[position]}`,
+      url: this.forwardedUrls[position]!,
       identity: this.secrets.root,
     }));
     this.endpoints.splice(0, Infinity, ...endpoints);

@@ -99,6 +99,7 @@ export class Secrets {
     }
     const { certFile, keyFile } = authorities.client.issue("root", { until });
     this.root.tls = { ...this.root.tls, cert: readFileSync(certFile), key: readFileSync(keyFile) };
+    this.write("root.pem", Buffer.concat([this.root.tls.cert, this.root.tls.key]));
   }
 
   async newMasterKey(kind: MasterKeyKind): Promise<MasterKey> {

@@ -56,12 +56,17 @@ export async function runSeed(seed: number, options: SeedOptions): Promise<SeedR
     world.alarms.excuse(action.mayFail ?? []);
     await action.run(world);
     await world.settle();
+    await world.standby?.checkAfter(action);
     journal.count(`action: ${name}`);
+    for (const next of action.followedBy?.(world) ?? []) {
+      journal.extend(1000 * openingSeconds);
+      await run(next);
+    }
   }
   try {
     await world.start(actions[plan[0]!]!.masterKey);
-    for (const name of plan) {
-      const isLate = started.length >= opening.length && journal.elapsedMs > 1000 * options.seconds;
+    for (const [at, name] of plan.entries()) {
+      const isLate = at >= opening.length && journal.elapsedMs > 1000 * options.seconds;
       if (started.length > 0 && (isLate || journal.problems.length > 0)) break;
       await run(name);
     }

@@ -4,12 +4,14 @@ import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
-import { ensureEarlierRelease } from "./actions/upgrades";
+import { ensureEarlierRelease, ensureJoinableRelease } from "./actions/upgrades";
 import { ensureBuilds } from "./builds";
 import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
 import { dependencies, hitName, troubleKinds } from "./outside/trouble";
 import type { SeedOptions, SeedResult } from "./seed";
+import { events } from "./standby/events";
+import { ensureEarlierEtcd } from "./standby/of-etcd";
 import { faultNames } from "./weather";
 
 const problemsShownMax = 12;
@@ -23,12 +25,15 @@ export async function runSeeds(
   kmsPluginTool.ensure();
   await ensureEtcd();
   ensureEarlierRelease();
+  ensureJoinableRelease();
+  ensureEarlierEtcd();
   ensureBuilds();
   const names = [
     ...actionNames.map((name) => `action: ${name}`),
     ...faultNames.map((name) => `fault: ${name}`),
     ...dependencies.flatMap((dependency) => troubleKinds.map((kind) => hitName(dependency, kind))),
     ...Object.keys(periodicJobs).map((name) => `job: ${name}`),
+    ...Object.keys(events).map((name) => `standby event: ${name}`),
     ...checkNames.map((name) => `check: ${name}`),
   ];
   const totals = new Map(names.map((name) => [name, { times: 0, seeds: 0 }]));

@@ -36,6 +36,15 @@ export interface Action {
   /** The conditions that the action gives a real cause to fail. */
   readonly mayFail?: readonly WatchedCondition[];
   run(world: World): Promise<void>;
+  /** The actions that run next, however late it is. */
+  followedBy?(world: World): readonly string[];
+}
+
+export interface Standby {
+  /** It has or will copy this revision. A client that kept compacting beyond it would cause a gap during every copy. */
+  readonly revision: number;
+  whileStopped(work: () => Promise<void>): Promise<void>;
+  checkAfter(action: Action): Promise<void>;
 }
 
 export class World {
@@ -62,6 +71,8 @@ export class World {
   readonly resources = new AsyncDisposableStack();
   /** What actions do once more after all others, in calm weather. */
   readonly lastSteps: (() => Promise<void>)[] = [];
+  /** Set once the cluster is the source of a standby. */
+  standby: Standby | undefined;
 
   constructor(
     readonly directory: string,
@@ -179,9 +190,19 @@ export class World {
     journal.note(`a history starts at revision ${start.revision}`);
     const epoch = new Epoch(journal, members, secrets, start, this.epochs.at(-1));
     this.epochs.push(epoch);
-    epoch.startWorkloads(new SeededRng(this.seed).fork(100 + this.epochs.length));
+    epoch.startWorkloads(
+      new SeededRng(this.seed).fork(100 + this.epochs.length),
+      () => this.standby?.revision ?? Infinity,
+    );
     epoch.addClient(() => this.tenant.run(epoch));
     epoch.addClient(() => this.pod.run(epoch));
+    return start;
+  }
+
+  /** Like {@link openEpoch}, after a restore, forced recovery or migration has replaced the history. */
+  async openReplacedEpoch(): Promise<StoreState> {
+    const start = await this.openEpoch();
+    this.epoch.replacedAt = new Date().toISOString();
     return start;
   }
 

@@ -29,6 +29,7 @@ import * as slowReaders from "./slow-readers";
 import * as snapshots from "./snapshots";
 import { reclaimSpace } from "./space";
 import * as stalls from "./stalls";
+import * as standbys from "./standbys";
 import * as staticMode from "./static-mode";
 import * as upgrades from "./upgrades";
 import * as volumes from "./volumes";
@@ -130,6 +131,14 @@ export const actions: Readonly<Record<string, Action>> = {
   "roll-back-file-after-upgrade": upgrades.rollBackFileAfterUpgrade,
   "upgrade-after-force": upgrades.upgradeAfterForce,
   "switch-build": switchBuild,
+  "start-standby": standbys.startStandby,
+  "miss-compaction": standbys.missCompaction,
+  "disturb-standby-source": standbys.disturbStandbySource,
+  "cut-over-to-standby": standbys.cutOver,
+  "abandon-cut-over": standbys.abandonCutOver,
+  "release-after-loss": standbys.releaseAfterLoss,
+  "release-after-restore": standbys.releaseAfterRestore,
+  "release-after-wipe": standbys.releaseAfterWipe,
 };
 
 export const actionNames = Object.keys(actions);

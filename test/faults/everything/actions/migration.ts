@@ -94,7 +94,7 @@ export const migrate: Action = {
     // Nobody renews the source's leases any more. The target has no write yet that would stop a repetition.
     await expire();
     await runScript(world, source, undefined, []);
-    const found = await world.openEpoch();
+    const found = await world.openReplacedEpoch();
     const difference = differenceAt(new KvTimeline([], wanted), found.revision, found.kvs.map(versionOf));
     journal.check("state after a migration", difference === undefined ? [] : [difference]);
     await schedule.archived();

@@ -25,7 +25,7 @@ export async function continueFrom(
   oldest: number,
   newest = timeline.revision,
 ): Promise<void> {
-  const found = (await world.openEpoch()).kvs.map(versionOf);
+  const found = (await world.openReplacedEpoch()).kvs.map(versionOf);
   const lastWrite = Math.max(oldest, ...found.map(({ mod }) => mod));
   // The revisions after the last write can only be deletes.
   const candidates = Array.from({ length: Math.max(1, newest - lastWrite + 1) }, (_, index) =>
