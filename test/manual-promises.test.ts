@@ -54,7 +54,9 @@ const unproven = (page: string): string[] =>
 
 /** Whether the file has a test with this title that is neither skipped nor left to do. */
 function hasTest(source: string, title: string): boolean {
-  const at = source.search(new RegExp(`\\(\\s*["\`]${RegExp.escape(title)}["\`],`));
+  const at = source.search(
+    new RegExp(`\\(\\s*(?:import\\.meta\\.path,\\s*)?["\`]${RegExp.escape(title)}["\`],`),
+  );
   const calls =
     source.slice(0, Math.max(at, 0)).match(/^ *(?:test|slowTest|isolatedTest|describe)\b[.\w]*/gm) ?? [];
   return /^ *(?:test|slowTest|isolatedTest)(?:\.concurrent)?(?:\.each|\.skipIf)?$/.test(calls.at(-1) ?? "");

@@ -99,6 +99,7 @@ const subjectTests = {
   "Restore on an empty start": "faults/disaster",
   "Encryption at rest": "compat/encryption-at-rest",
   Migration: "compat/migration/running",
+  "Standby cluster": "compat/standby/following",
   "Health, status": "rest/status",
   Doctor: "rest/diagnosis",
   "Cluster label": "console/label",

@@ -667,7 +667,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     needs: ({ migration }) => migration,
     patches: [
       {
-        file: "src/migration/keelson-target.ts",
+        file: "src/migration/importer.ts",
         find: "rowsAfter(database, this.revision, deletes)",
         replace: "rowsAfter(database, this.revision, [])",
       },
@@ -694,8 +694,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/member/assembly/leases.ts",
-        find: "() => state.migration.isRunning",
-        replace: "() => false",
+        find: "state.migration.isRunning ||",
+        replace: "",
       },
     ],
   },

@@ -26,12 +26,7 @@ export function assembleLeases(member: Host, core: Core, requests: RequestParts)
     clock: core.clock,
     electionTimeoutMs: options.electionTimeoutMs,
     // During a migration into this cluster, only the source cluster expires leases.
-    // An expiry is a write, so it would also keep a recovered standby from following its source again.
-    isSuspended: () =>
-      state.migration.isRunning ||
-      (core.options.hasStandbySource === true &&
-        state.standby.record !== undefined &&
-        mayBecomeStandby(state)),
+    isSuspended: () => state.migration.isRunning || isAboutToFollow(core),
     expired(ids, term) {
       for (const id of ids) void requests.proposeQuietly(revokeExpired(id, term), term);
     },
@@ -50,4 +45,9 @@ export function assembleLeases(member: Host, core: Core, requests: RequestParts)
       member.propose(checkpointLeases([{ id, remainingTtlSeconds: 0 }]), undefined, term),
   });
   return { lessor, renewals };
+}
+
+/** An expiry is a write, so it would keep a recovered standby from following its source again. */
+function isAboutToFollow({ options, state }: Core): boolean {
+  return options.hasStandbySource === true && state.standby.record !== undefined && mayBecomeStandby(state);
 }

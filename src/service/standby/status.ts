@@ -5,7 +5,7 @@ import { hourMs } from "../../base/text/duration";
 import { spanOf, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
 import { toleranceMs } from "../../member/log-clock";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import type { Activity } from "../../migration/standby/host";
 import { hasOutdatedPasswords, type StandbyRecord } from "../../state/standby/record";
 
@@ -24,7 +24,7 @@ export interface StandbyStatus {
   readonly comparedAt?: string;
 }
 
-export interface StatusMember extends Pick<Member, "state" | "logTimeMs"> {
+export interface StatusMember extends Pick<MemberWith<"state" | "time">, "state" | "logTimeMs"> {
   readonly view: { readonly isLeader: boolean };
 }
 

@@ -43,8 +43,9 @@ test("history and restores refuse the times at which the standby was behind", as
   await Bun.sleep(arrivalToleranceMs + 3_000);
   const behind = new Date().toISOString();
   await untilArchived(standby.url);
-  const lagMs = Date.now() - cutAtMs;
-  expect((await backupStatus(standby.url)).destinations[0]!.recoveryPointAgeMs).toBeGreaterThan(lagMs);
+  expect((await backupStatus(standby.url)).destinations[0]!.recoveryPointAgeMs).toBeGreaterThan(
+    Date.parse(behind) - cutAtMs,
+  );
   expect(await fetchSnapshot().output()).toContain("it has all writes only up to");
   await read(behind).says("the standby was behind");
 

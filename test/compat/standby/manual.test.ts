@@ -169,4 +169,4 @@ test("the standby page works as documented, and the API server survives a cut-ov
   await put(promoted, "the flag has no effect");
   expect((await contentsOf(promoted)).revision).toBeGreaterThan(1e9);
   expect([...blocks.keys()]).toEqual([]);
-}, 600_000);
+});

@@ -116,7 +116,11 @@ export function scenarioOf(seed: number) {
     mode === "static" ? "restore-from" : one("restore-from", "restore-from-file", "prevent-empty-start");
   const optional: (() => Flags)[] = [
     () => ({ "apply-file": `${file("setup")}/apply.yaml` }),
-    () => ({ "admin-token-file": file("token") }),
+    // Without --standby-of the member stays writable, but the installer still provides the file.
+    () => {
+      const token = file("token");
+      return { "admin-token-file": token, "standby-password-file": token };
+    },
     () => ({ "auth-token": `jwt,sign-method=HS256,priv-key=${file("jwt.key")}` }),
     () => ({ "backup-recipients-file": file("recipients"), "restore-identity-file": file("identity") }),
     () => ({ "log-outputs": `stderr,${output()}/keelson.log` }),
