@@ -7,10 +7,10 @@ import { firstKey } from "./host";
 import { versionOfKeyValue } from "./key-version";
 import { Diverged, pause, type Session } from "./session";
 
-export const comparisonIntervalMs = 24 * hourMs;
+const comparisonIntervalMs = 24 * hourMs;
 const dueCheckMs = 60_000;
 /** After each page, the comparison pauses this many times as long as the source took to respond. */
-const pauseFactor = 9;
+const pauseFactors = { inBackground: 9, beforeFollowing: 1 };
 const pauseMsMin = 10;
 const compactedRetryMs = 1_000;
 
@@ -33,14 +33,17 @@ export class KeyComparison {
     }
   }
 
-  async run(session: Session): Promise<void> {
+  async run(session: Session, pace: keyof typeof pauseFactors = "inBackground"): Promise<void> {
     const { host, source } = session;
     const { revision, nowMs } = await host.view();
     const progress = (this.#unfinished ??= { compared: { atMs: nowMs, revision }, from: firstKey });
     while (progress.from !== undefined) {
       const startedAtMs = source.clock.monotonicMs();
       progress.from = await comparePage(session, progress.from);
-      await pause(session, Math.max(pauseMsMin, pauseFactor * (source.clock.monotonicMs() - startedAtMs)));
+      await pause(
+        session,
+        Math.max(pauseMsMin, pauseFactors[pace] * (source.clock.monotonicMs() - startedAtMs)),
+      );
     }
     await host.save({ compared: progress.compared });
     this.#unfinished = undefined;

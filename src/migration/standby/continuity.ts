@@ -41,7 +41,10 @@ export async function openCheckedWatch(session: Session, view: StandbyView): Pro
       await requireSameChange(host, versionOfKeyValue(change));
   if ((await source.count(revision)) !== view.keys)
     throw new Diverged(`the source has a different number of keys at revision ${revision}`);
-  if (revision - after < overlapRevisions.min) await new KeyComparison().run(session);
+  if (revision - after < overlapRevisions.min) {
+    await host.report({ kind: "starting", text: "comparing all keys with the source's" });
+    await new KeyComparison().run(session, "beforeFollowing");
+  }
   follower.throwIfEnded();
   return { follower, received };
 }
