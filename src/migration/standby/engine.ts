@@ -44,7 +44,7 @@ export class StandbyEngine {
   #sourceRevision: Revision = 0;
   /** The revision after which a watch has skipped revisions, so that another watch would too. */
   #skippedAfter: Revision | undefined;
-  /** The revision that the last snapshot has led to. */
+  /** The revision that the last snapshot has led to, until the standby has caught up from there. */
   #copiedTo: Revision | undefined;
 
   constructor(
@@ -166,6 +166,7 @@ export class StandbyEngine {
       confirmRegularly(session, watch.follower, () => {
         this.#problems.clear();
         this.#failures = 0;
+        this.#copiedTo = undefined;
         const text = source.wasFrozen ? frozenSourceText : access.problem;
         return host.report(text === undefined ? following : { kind: "problem", text });
       }),

@@ -60,6 +60,7 @@ test("history and restores refuse the times at which the standby was behind", as
     versions: { time?: string }[];
   };
   expect(versions.map(({ time }) => time !== undefined)).toEqual([false, true]);
+  expect(await (await fetch(`${standby.url}/ui/key/history?k=key`)).text()).toContain("(received late)");
 });
 
 test("a cluster that is recovered from a standby's backups is writable, unless it has the flag", async () => {

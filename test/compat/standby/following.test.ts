@@ -1,8 +1,10 @@
 /** A standby of a real etcd, behind a proxy that records its requests. */
 import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { watchRequest } from "../../../src/migration/store";
+import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
+import { inParallel, watchRequest } from "../../../src/migration/store";
 import { untilCondition } from "../../tools/conditions";
 import { scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
@@ -132,4 +134,40 @@ test("a standby rejects changes, and reads before its first copy, and reports it
 
   const chained = await startStandby(stage, standby.url);
   await untilCondition(chained.url, "standby", "the source is itself a standby");
+});
+
+test("a standby that is far behind catches up from a snapshot, and keeps its history", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  await putMany(source, "old/", 20);
+  const proxy = stage.use(await RecordingProxy.start(etcd.url));
+  const standby = await startStandby(stage, proxy.url);
+  const copy = stage.client(standby.url);
+  for (let round = 0; round < 3; round++) await untilCaughtUp(standby);
+  proxy.cut();
+  await compactAll(source);
+  const backlog = inParallel(Array.from({ length: 20_001 }).keys(), 128, (at) =>
+    put(source, `old/${at % 50}`),
+  );
+  await Promise.all([backlog, Bun.sleep(snapshotWaitMs([0], 0))]);
+  proxy.reconnect();
+  await expectInSync(standby, copy, source);
+  expect(proxy.snapshots).toBe(2);
+  expect((await copy.call("range", { key: bytes("old/0"), revision: 2n })).count).toBe(1n);
+});
+
+test("a standby's own quota compacts it", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  const standby = await startStandby(stage, etcd.url, [
+    "--quota-backend-bytes=4MiB",
+    "--quota-compaction-keep=1s",
+  ]);
+  await untilCaughtUp(standby);
+  for (let round = 0; round < 100; round++)
+    await source.call("put", { key: bytes("key"), value: randomBytes(80_000) });
+  await expectInSync(standby, stage.client(standby.url), source);
+  expect(Number((await overviewOf(standby)).compactedRevision)).toBeGreaterThan(1);
 });
