@@ -100,8 +100,10 @@ test("an upgrade from 0.6.0 and a rollback work after bulk loads, with a snapsho
   await catchUp(first, 0);
   await restart(second);
   await catchUp(third, 1, release);
+  // A rollback is possible only while one member has not been upgraded.
+  await restart(first, release);
   await restart(third);
-  for (const member of cluster.members) await restart(member, release);
+  for (const member of [second, third]) await restart(member, release);
 
   const hashes = new Set<number>();
   for (const { server } of cluster.members) {

@@ -16,6 +16,12 @@ import { until, untilAnswered } from "../tools/until";
 let cluster: Cluster;
 afterEach(() => cluster.kill());
 
+/** One member of 0.6.0 keeps the cluster at the feature level of 0.5.0. */
+const withOlderMember = (name: string) => ({
+  firstStart: (member: ClusterMember) =>
+    member.name === name ? { executable: ensureReleased("0.6.0") } : {},
+});
+
 test("the wiped founder of a grown cluster stops, and does not start again", async () => {
   cluster = await startCluster({ size: 1, kind: "keelson" });
   const founder = cluster.members[0]!;
@@ -65,7 +71,11 @@ test("--force-new-cluster is refused beside a quorum or a newer log, except on a
 test.each(["this release", "0.5.0"])(
   "a copy starts only once its original (%s) has stopped",
   async (name) => {
-    cluster = await startCluster({ size: 2, kind: "keelson" });
+    cluster = await startCluster({
+      size: 2,
+      kind: "keelson",
+      ...(name === "0.5.0" && withOlderMember("m2")),
+    });
     const [original, copy] = [cluster.members[0]!, await cluster.newMember()];
     await original.stop();
     cpSync(original.dataDir, copy.dataDir, { recursive: true });
@@ -84,7 +94,7 @@ test.each(["this release", "0.5.0"])(
 
 test("a member can move after a member of 0.5.0 has taken its address", async () => {
   // The two cannot reach each other yet, so the others must keep the leadership.
-  cluster = await startCluster({ size: 5, kind: "keelson" });
+  cluster = await startCluster({ size: 5, kind: "keelson", ...withOlderMember("m2") });
   const [m1, m2] = cluster.members as [ClusterMember, ClusterMember];
   const moved = await cluster.newMember();
   await m1.stop();
@@ -97,14 +107,14 @@ test("a member can move after a member of 0.5.0 has taken its address", async ()
 });
 
 test("a member that joins a forced one on 0.5.0 refuses the lost times after its upgrade", async () => {
-  cluster = await startCluster({ size: 1, kind: "keelson" });
+  cluster = await startCluster({ size: 1, kind: "keelson", ...withOlderMember("m1") });
   const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
   await fetch(`${forced.clientUrl}/api/v1/kv/key`, { method: "PUT", body: "old" });
   await forced.stop();
   // Times are exact to a second.
   await Bun.sleep(1_000);
   const lost = new Date().toISOString();
-  await forced.start({ begin: ["--force-new-cluster"] });
+  await forced.start({ begin: ["--force-new-cluster"], executable: ensureReleased("0.6.0") });
   const begin = ["--name", joiner.name, "--join", forced.clientUrl];
   await joiner.start({ begin, executable: ensureReleased("0.5.0") }, 30_000);
   await untilAnswered("it votes", async () => (await listed(joiner)).every(({ learner }) => !learner));

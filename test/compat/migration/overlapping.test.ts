@@ -124,15 +124,17 @@ test("a target with only a user is saved, and the next target is told that the s
 
 test("a member of 0.5.0 agrees with the others on a state that has the record of a migration", async () => {
   await using stage = new Stage();
-  const [from, cluster] = await Promise.all([stage.own(quickEtcd()), stage.own(startCluster({ size: 3 }))]);
+  // A member of 0.6.0 stores the record, and keeps the cluster at the feature level of 0.5.0.
+  const started = startCluster({
+    size: 3,
+    firstStart: ({ name }) => (name === "m1" ? { executable: ensureReleased("0.6.0") } : {}),
+  });
+  const [from, cluster] = await Promise.all([stage.own(quickEtcd()), stage.own(started)]);
   await put(stage.client(from.url), "a");
   await stage.migrate("--from", from.url, "--to", cluster.endpoints, ...atOnce).result();
   const [older, newer] = cluster.founders;
-  const own = process.env["KEELSON_BINARY"] ?? "";
-  stage.defer(() => void (process.env["KEELSON_BINARY"] = own));
   await older!.stop();
-  process.env["KEELSON_BINARY"] = ensureReleased("0.5.0");
-  await older!.start({ begin: [] });
+  await older!.start({ begin: [], executable: ensureReleased("0.5.0") });
   await untilMembersAgree(
     () => fetch(`${older!.clientUrl}/api/v1/overview`),
     () => cluster.founders.map(({ server }) => server!.log()),

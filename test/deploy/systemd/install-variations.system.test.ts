@@ -13,6 +13,7 @@ import {
   expectNoStart,
   expectRefusal,
   failingFlags,
+  holdFeatureLevel,
   install,
 } from "./installing";
 import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
@@ -522,6 +523,7 @@ variation(
       `${released} -- --config-file k.yaml --encryption-key-command 'cat \${CREDENTIALS_DIRECTORY:-/srv}/key'
     keelson ctl put greeting hello; sed -i /COUNT/d /etc/keelson/keelson.env; ${released} -- --max-txn-ops 300`,
     );
+    await machine.run(holdFeatureLevel);
     expect(await succeeds(machine, current!)).not.toContain("warning");
     expect(await succeeds(machine, `${forced} -- --config-file k.yaml`)).toContain("ignoring max-txn-ops");
     expect(await settings()).toBe("KEELSON_MAX_TXN_OPS=300\n");

@@ -14,6 +14,9 @@ export const addFailure = `mkdir -p /etc/systemd/system/keelson.service.d
   printf '[Service]\\nExecStartPost=/bin/sh -c "test x$$KEELSON_MAX_TXN_OPS != x666"\\n' > /etc/systemd/system/keelson.service.d/fail.conf`;
 export const failingFlags = "--max-txn-ops 666";
 
+/** The feature level does not rise while a member is unreachable, so a rollback remains possible. */
+export const holdFeatureLevel = "keelson ctl member add absent --learner --peer-urls http://127.0.0.1:2480";
+
 /** The installed files, the member's process, and the place and owner of its data. */
 export function stateOf(machine: SystemdMachine): Promise<string> {
   return machine.run(`find /etc /var/lib /usr/local/bin \\( -name data -o -name wal \\) -prune -o -printf '%p %C@\\n'; ls -A

@@ -6,7 +6,7 @@ import { buildExecutable } from "../../tools/executable";
 import { manualBlock } from "../../tools/manual";
 import { ensureReleased } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
-import { install } from "./installing";
+import { holdFeatureLevel, install } from "./installing";
 import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
 
 /** Replaces only the executable, so that the unit stays as this version wrote it. */
@@ -27,9 +27,12 @@ isolatedTest(
   "the AOT build runs with the drop-in, and 0.6.0 and the JIT build run once it is removed",
   async () => {
     await using site = await startSite();
-    const machine = await site.add("db-1");
+    const machine = await site.add("db-1", ensureReleased("0.6.0"));
     await machine.run("install -d -o 2379 /var/backups/keelson");
     await machine.run(`${install} -y -- --backup-to /var/backups/keelson --backup-schedule daily`);
+    await machine.run(holdFeatureLevel);
+    copyFileSync(site.executable, join(machine.home, "keelson"));
+    await machine.run(`${install.replace("keelson", "./keelson")} -y --force`);
     await expectJitInChildren(machine);
 
     for (const [round, other] of [buildExecutable("jit"), ensureReleased("0.6.0")].entries()) {
