@@ -241,6 +241,7 @@ const exempt: Readonly<Record<string, string>> = {
   KeelsonCertificateExpiring: "needs no restart",
   KeelsonEncryptionFailing: "forbids a restart; see status-evidence.test.ts",
   KeelsonRepeatedRepairs: "warns against restarts",
+  KeelsonStandbyNotFollowing: "is about a replaced source, not a member",
 };
 
 test("every section that mentions a restart or a member change has a row", () => {

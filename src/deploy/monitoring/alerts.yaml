@@ -216,6 +216,7 @@ groups:
           description: Run keelson status, or open Backups in the console, for the cause.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonbackupoverdue
 
+      # Each member reports an upper bound, so the lowest is the most accurate.
       - alert: KeelsonRecoveryPointTooOld
         expr: |
           min by (namespace, job, destination) (keelson_snapshot_recovery_point_age_seconds{job=~".*keelson.*"})
@@ -260,7 +261,6 @@ groups:
           description: Run keelson status for the cause. If the source was restored or replaced, the standby may have the only good copy.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonstandbynotfollowing
 
-      # Each member reports an upper bound, so the lowest is the most accurate.
   - name: keelson-certificates
     rules:
       - alert: KeelsonCertificateExpiring

@@ -6,7 +6,8 @@ import { join } from "node:path";
 import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
 import { inParallel, watchRequest } from "../../../src/migration/store";
 import { untilCondition } from "../../tools/conditions";
-import { scratchDir } from "../../tools/server";
+import { ensureReleased, testedReleases } from "../../tools/released";
+import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
 import { RecordingProxy } from "./proxy";
@@ -171,3 +172,26 @@ test("a standby's own quota compacts it", async () => {
   await expectInSync(standby, stage.client(standby.url), source);
   expect(Number((await overviewOf(standby)).compactedRevision)).toBeGreaterThan(1);
 });
+
+// The snapshots of 0.1.0 are not in etcd's format.
+test.each(testedReleases.filter((release) => release !== "0.1.0"))(
+  "a standby follows Keelson %s through its upgrade, without a second snapshot",
+  async (release) => {
+    await using stage = new Stage();
+    const old = await stage.own(startKeelson({ executable: ensureReleased(release) }));
+    const source = stage.client(old.url);
+    await putMany(source, "copied/", 20);
+    const proxy = stage.use(await RecordingProxy.start(old.url));
+    const standby = await startStandby(stage, proxy.url);
+    const copy = stage.client(standby.url);
+    await expectInSync(standby, copy, source);
+    await putMany(source, "followed/", 5);
+    await expectInSync(standby, copy, source);
+
+    await old.stop();
+    await stage.own(startKeelson({ dataDir: old.dataDir, port: old.port }));
+    await putMany(source, "upgraded/", 5);
+    await expectInSync(standby, copy, source);
+    expect(proxy.snapshots).toBe(1);
+  },
+);
