@@ -7,8 +7,10 @@ import type { Warn } from "./settings";
 import type { MachineSurvey } from "./survey";
 import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
-/** Checksums of the units of 0.3.0, and of 0.4.0 and 0.5.0. */
-const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb)/;
+/** Checksums of the units of 0.3.0, of 0.4.0 and 0.5.0, and of 0.6.0. */
+const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb|2a75a27f4e0b0535)/;
+
+export const isReleasedUnit = (text: string): boolean => releasedUnits.test(checksumOf(text));
 
 const copiesDropIn = `[Unit]
 Wants=keelson-copies.service keelson-copies.timer
@@ -68,7 +70,7 @@ function unitOf(warn: Warn): string {
   const unit = deploymentFiles("systemd").get("keelson.service")!;
   const path = existsSync(paths.unit) ? paths.unit : unitProperty("FragmentPath");
   const present = textIn(path);
-  if (present === undefined || present === unit || releasedUnits.test(checksumOf(present))) return unit;
+  if (present === undefined || present === unit || isReleasedUnit(present)) return unit;
   const lacking = unit
     .match(/^(?:EnvironmentFile|ExecStart|User)=.*\n/gm)!
     .find((line) => !present.includes(line));
