@@ -22,7 +22,7 @@ const alarmLeadMs = 1_000;
 
 interface ComparisonParts extends Uses<"view" | "clock" | "report"> {
   readonly member: FromMember<"id" | "calls" | "stopping" | "pause">;
-  readonly state: Pick<StateMachine, "cluster">;
+  readonly state: Pick<StateMachine, "cluster" | "featureLevel">;
   readonly raft: Pick<Raft, "status">;
   readonly peers: Pick<Peers, "activeSinceMs">;
   /** Whether a member whose keys differ also gets a CORRUPT alarm, as `--corrupt-check-time` promises. */
@@ -143,14 +143,16 @@ export class StoredComparison {
     request: ScanRequest,
     continues: () => boolean,
   ): Promise<StoredHashes | undefined> {
-    const { member, peers } = this.parts;
+    const { member, peers, state } = this.parts;
+    // Read before the first wait, so that all responses of a round have the same parts, even if the level rises meanwhile.
+    const expectedParts = replicatedParts(state.featureLevel).sort().join();
     if (id !== member.id && peers.activeSinceMs(id) === undefined) return undefined;
     for (let timeouts = 0; continues();) {
       try {
         const { hashes } = await member.calls.call(id, storedHashesMethod, request);
         timeouts = 0;
         if (hashes === undefined) continue;
-        if (Object.keys(hashes).sort().join() === replicatedParts().sort().join()) return hashes;
+        if (Object.keys(hashes).sort().join() === expectedParts) return hashes;
         throw new Error("its release stores other kinds of data");
       } catch (error) {
         if (!isRefusal(error, "timeout") || ++timeouts === timeoutsMax) throw error;

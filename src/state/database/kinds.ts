@@ -46,6 +46,8 @@ export type Scope = "replicated" | "local";
 
 interface Declaration<Value> extends Fates {
   readonly scope: Scope;
+  /** For a kind that was added after level 7. It is not compared below this feature level, because older members lack it. */
+  readonly comparedFromLevel?: number;
   readonly codec: Codec<Value>;
   /**
    * With encryption at rest, the value and the key of a row are encrypted, and all keys are held in memory. Exceptions:

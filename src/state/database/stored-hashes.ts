@@ -33,9 +33,9 @@ const sliceRevisionsMax = 16_384;
 
 export class StoredScan implements RowScan {
   readonly #context: HashContext;
-  readonly #sums = new Map(replicatedParts().map((part) => [part, new RowSum()]));
-  readonly #keySum = this.#sums.get("revisions")!;
-  readonly #writerSum = this.#sums.get(labelOf(writerBlockKind))!;
+  readonly #sums: Map<string, RowSum>;
+  readonly #keySum: RowSum;
+  readonly #writerSum: RowSum;
   readonly #unread = new Map<string, Unread>();
   readonly #versions: Unread;
   /** The totals of the stored checksums. They reveal a write that was not reported, which would cause a false alarm. */
@@ -50,6 +50,9 @@ export class StoredScan implements RowScan {
   constructor(private readonly state: Generation) {
     const { journal, database, store, timeMs } = state;
     const { revision, compactedRevision, nextSequence, rows } = journal.position;
+    this.#sums = new Map(replicatedParts(state.cluster.featureLevel).map((part) => [part, new RowSum()]));
+    this.#keySum = this.#sums.get("revisions")!;
+    this.#writerSum = this.#sums.get(labelOf(writerBlockKind))!;
     journal.readOthers();
     const comparedFrom = state.writers.comparedFrom.get() ?? Infinity;
     this.#context = {

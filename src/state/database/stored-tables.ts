@@ -4,6 +4,7 @@
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import { emptyBytes } from "../../base/bytes";
+import { newestLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import { idempotencyRetentionMs } from "../../base/limits";
 import { rowChecksum, settingChecksum } from "../../base/row-sum";
@@ -33,12 +34,13 @@ const tableScopes: Record<TableName, Scope | "by-kind"> = {
   time_marks: "replicated",
 };
 
-/** The names of all replicated tables, and the labels of all replicated kinds. */
-export function replicatedParts(): string[] {
+/** The names of all replicated tables, and the labels of all replicated kinds, that members compare at a feature level. */
+export function replicatedParts(level: number = newestLevel): string[] {
   return [
     ...Object.entries(tableScopes).flatMap(([table, scope]) => (scope === "replicated" ? [table] : [])),
     ...storedKinds
       .where((kind) => kind.scope === "replicated" && !("isHashedAsUnknown" in kind))
+      .filter(({ comparedFromLevel = 0 }) => comparedFromLevel <= level)
       .map(labelOf),
   ];
 }

@@ -3,6 +3,7 @@
  * period in which those timestamps are wrong, because the standby was behind.
  */
 import { Type } from "@sinclair/typebox";
+import { standbyLevel } from "../../base/feature-level";
 import { formatTime } from "../../base/text/time";
 import { jsonCodec, type JsonOf } from "../database/codecs";
 import { declareValue } from "../database/kinds";
@@ -26,6 +27,7 @@ export const delaysKind = declareValue({
   name: "standby delays",
   codec: jsonCodec(Type.Array(DelayShape)),
   scope: "replicated",
+  comparedFromLevel: standbyLevel,
   restore: "from-snapshot",
   rebase: "keep",
   export: "keep",

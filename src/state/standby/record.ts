@@ -1,5 +1,6 @@
 /** The replicated record of a standby cluster. `migration/standby/README.md` explains the design. */
 import { Type } from "@sinclair/typebox";
+import { standbyLevel } from "../../base/feature-level";
 import type { ClusterId, Revision } from "../../base/ids";
 import { jsonCodec, type JsonOf, optional } from "../database/codecs";
 import { clusterFates, declareValue } from "../database/kinds";
@@ -72,6 +73,7 @@ export const standbyKind = declareValue({
   name: "standby",
   codec: jsonCodec(RecordShape),
   scope: "replicated",
+  comparedFromLevel: standbyLevel,
   ...clusterFates,
 });
 
