@@ -89,7 +89,7 @@ export class RestoreJudge {
         .some((step) => step?.result.revision === revision);
       claim(
         restored === revision ||
-          (wasSkipped && String(restored).includes("a migration imported this revision")),
+          (wasSkipped && String(restored).includes("in one batch with later revisions")),
         () => `backups: revision ${revision} is listed, but a restore gives ${restored}`,
       );
       this.counts["restored by revision"]++;
