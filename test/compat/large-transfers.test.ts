@@ -100,7 +100,7 @@ test("an upgrade from 0.6.0 and a rollback work after bulk loads, with a snapsho
   await catchUp(first, 0);
   await restart(second);
   await catchUp(third, 1, release);
-  // A rollback is possible only while one member has not been upgraded.
+  // Keep at least one member on 0.6.0. Otherwise the feature level rises, which prevents a rollback.
   await restart(first, release);
   await restart(third);
   for (const member of [second, third]) await restart(member, release);

@@ -16,7 +16,7 @@ import { until, untilAnswered } from "../tools/until";
 let cluster: Cluster;
 afterEach(() => cluster.kill());
 
-/** One member of 0.6.0 keeps the cluster at the feature level of 0.5.0. */
+/** Starts the named member on 0.6.0, so that the cluster stays at feature level 7, which 0.5.0 supports. */
 const withOlderMember = (name: string) => ({
   firstStart: (member: ClusterMember) =>
     member.name === name ? { executable: ensureReleased("0.6.0") } : {},

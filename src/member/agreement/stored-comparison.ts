@@ -144,7 +144,7 @@ export class StoredComparison {
     continues: () => boolean,
   ): Promise<StoredHashes | undefined> {
     const { member, peers, state } = this.parts;
-    // Read before the first wait, so that all responses of a round have the same parts, even if the level rises meanwhile.
+    // The feature level may rise during a round. Read it now, so that all accepted responses cover the same data.
     const expectedParts = replicatedParts(state.featureLevel).sort().join();
     if (id !== member.id && peers.activeSinceMs(id) === undefined) return undefined;
     for (let timeouts = 0; continues();) {

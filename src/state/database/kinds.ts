@@ -46,7 +46,7 @@ export type Scope = "replicated" | "local";
 
 interface Declaration<Value> extends Fates {
   readonly scope: Scope;
-  /** For a kind that was added after level 7. It is not compared below this feature level, because older members lack it. */
+  /** The lowest feature level at which members compare this kind. Set it for every new kind, which older releases do not hash. */
   readonly comparedFromLevel?: number;
   readonly codec: Codec<Value>;
   /**

@@ -34,7 +34,7 @@ const tableScopes: Record<TableName, Scope | "by-kind"> = {
   time_marks: "replicated",
 };
 
-/** The names of all replicated tables, and the labels of all replicated kinds, that members compare at a feature level. */
+/** Returns the names of the tables and kinds that members compare at the given feature level. */
 export function replicatedParts(level: number = newestLevel): string[] {
   return [
     ...Object.entries(tableScopes).flatMap(([table, scope]) => (scope === "replicated" ? [table] : [])),

@@ -124,7 +124,7 @@ test("a target with only a user is saved, and the next target is told that the s
 
 test("a member of 0.5.0 agrees with the others on a state that has the record of a migration", async () => {
   await using stage = new Stage();
-  // A member of 0.6.0 stores the record, and keeps the cluster at the feature level of 0.5.0.
+  // Start m1 on 0.6.0, so that the cluster stays at feature level 7 and m1 can be downgraded to 0.5.0.
   const started = startCluster({
     size: 3,
     firstStart: ({ name }) => (name === "m1" ? { executable: ensureReleased("0.6.0") } : {}),

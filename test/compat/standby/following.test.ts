@@ -173,7 +173,7 @@ test("a standby's own quota compacts it", async () => {
   expect(Number((await overviewOf(standby)).compactedRevision)).toBeGreaterThan(1);
 });
 
-// The snapshots of 0.1.0 are not in etcd's format.
+// A standby needs snapshots in etcd's format, which 0.1.0 does not write.
 test.each(testedReleases.filter((release) => release !== "0.1.0"))(
   "a standby follows Keelson %s through its upgrade, without a second snapshot",
   async (release) => {

@@ -7,7 +7,7 @@ import type { Warn } from "./settings";
 import type { MachineSurvey } from "./survey";
 import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
-/** Checksums of the units of 0.3.0, of 0.4.0 and 0.5.0, and of 0.6.0. */
+/** Checksum prefixes of the released unit files: 0.3.0, 0.4.0 (unchanged in 0.5.0) and 0.6.0. */
 const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb|2a75a27f4e0b0535)/;
 
 export const isReleasedUnit = (text: string): boolean => releasedUnits.test(checksumOf(text));
