@@ -103,7 +103,7 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
       warn(
         `${problem}. A standby cannot connect to its source until this is fixed; after a promotion, remove the --standby-* flags`,
       );
-    return { warnings: [...warnings, ...certificateWarnings(options)] };
+    return { warnings: [...warnings, ...standbyValidityWarnings(options), ...certificateWarnings(options)] };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
   }
@@ -128,6 +128,18 @@ export function standbyFileProblems({ standby }: ServerOptions): string[] {
       return messageOf(error);
     }
   });
+}
+
+/** Warns if the client certificate for the source is not valid now. `standbyFileProblems` reports an unreadable one. */
+function standbyValidityWarnings({ standby }: ServerOptions): string[] {
+  const certFile = standby?.tls.certFile;
+  const chain = certFile === undefined ? undefined : attempt(() => readCertificates(certFile));
+  if (chain === undefined) return [];
+  const expiresAtMs = Math.min(...chain.map(({ notAfterMs }) => notAfterMs));
+  if (expiresAtMs < Date.now())
+    return [`--standby-cert: ${certFile} expired at ${new Date(expiresAtMs).toISOString()}; renew it`];
+  const isNotValidYet = chain[0]!.notBeforeMs > Date.now();
+  return isNotValidYet ? [`--standby-cert: ${certFile} is not valid yet; check the clock`] : [];
 }
 
 /** Throws if a certificate, key, CA or CRL file cannot be used, or if managed peers are not authenticated. */
