@@ -5,6 +5,7 @@ import {
   type RestResponse,
   RestUnreachable,
 } from "../client/rest-client";
+import { joinSentences } from "../base/text/sentences";
 import { Failure } from "./framework/failure";
 import { groupedByCause, refusalOf, type Remote } from "./inspect/remote";
 import { safe } from "./inspect/screen";
@@ -87,7 +88,7 @@ export async function sendRequest<Body>(remote: Remote, request: RestRequest): P
   const lines = groupedByCause(failures.map(({ endpoint, reason }) => `${endpoint}: ${reason}`));
   if (mayHaveApplied)
     lines.push(`The change may have been applied${checkWith ? `; check with ${checkWith}` : ""}.`);
-  throw new (isTemporary ? NotServed : Failure)(1, safe(lines.join(" ")));
+  throw new (isTemporary ? NotServed : Failure)(1, safe(joinSentences(...lines)));
 }
 
 /** Sends a GET request, and resolves with the body of the response. */
@@ -108,8 +109,9 @@ function reasonOf(response: RestResponse<unknown>, { showsFix }: RestRequest): s
   if (isGatewayError(response)) return `HTTP ${response.status}, probably from a proxy or load balancer.`;
   const { type, detail, fix } = response.problem ?? {};
   if (typeof detail !== "string" || response.status === 401) return refusalOf(response);
-  if (showsFix && typeof fix === "string" && [400, 413].includes(response.status)) return `${detail} ${fix}`;
+  if (showsFix && typeof fix === "string" && [400, 413].includes(response.status))
+    return joinSentences(detail, fix);
   return type === "urn:keelson:problem:permission-denied"
-    ? `${detail.replace(/\.$/, "")}. Run the command as a user with the required role.`
+    ? joinSentences(detail, "Run the command as a user with the required role.")
     : detail;
 }

@@ -4,6 +4,7 @@
  */
 import { utf8Text } from "../../base/bytes";
 import { countOf, plural } from "../../base/text/format";
+import { joinSentences } from "../../base/text/sentences";
 import { optionalBytes, requiredKey } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
 import { base64UrlDecode } from "../../api/http/raw-target";
@@ -163,6 +164,6 @@ function atLine<Result>(line: number, read: () => Result): Result {
   } catch (error) {
     if (error instanceof BadJson) throw badLine(line + error.line - 1, error.what);
     if (!(error instanceof Problem)) throw error;
-    throw new Problem(error.kind, [`Line ${line}:`, error.message, error.details.fix ?? []].flat().join(" "));
+    throw new Problem(error.kind, `Line ${line}: ${joinSentences(error.message, error.details.fix)}`);
   }
 }

@@ -1,5 +1,6 @@
 /** Sends a setup to the first member that can apply it. */
 import type { Login } from "../../client/grpc-client";
+import { joinSentences } from "../../base/text/sentences";
 import { RestClient, type RestResponse, RestUnreachable } from "../../client/rest-client";
 import { inPlace } from "../../config/bad-usage";
 import type { ApplyJson } from "../../rest/operations/apply";
@@ -86,7 +87,7 @@ function refusalOf({ status, text, problem }: RestResponse<unknown>, { dryRun }:
     return "the server requires TLS; pass --cluster-secret-file, --certs-dir or --cacert";
   if (status === 404 || typeof detail !== "string")
     return `HTTP ${status}: this endpoint does not serve the REST API of Keelson 0.3.0 or later`;
-  if (status === 401) return `${detail} Pass --user with the current password, or --token-file.`;
-  if (outcome === "unknown" && !dryRun) return `${detail} ${unknownOutcome}`;
-  return status === 400 || typeof fix !== "string" ? detail : `${detail} ${fix}`;
+  if (status === 401) return joinSentences(detail, "Pass --user with the current password, or --token-file.");
+  if (outcome === "unknown" && !dryRun) return joinSentences(detail, unknownOutcome);
+  return status === 400 || typeof fix !== "string" ? detail : joinSentences(detail, fix);
 }

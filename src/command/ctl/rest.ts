@@ -1,5 +1,6 @@
 /** Requests to Keelson's REST API, for what etcd's API does not offer. They go to the session's current endpoint. */
 import type { GrpcClient } from "../../client/grpc-client";
+import { joinSentences } from "../../base/text/sentences";
 import { RestClient, RestUnreachable } from "../../client/rest-client";
 import { authorizationOf } from "../connection-flags";
 import type { CommandLine } from "../framework/command-line";
@@ -74,7 +75,7 @@ export async function requestJson<Body>(
     status === 404 || typeof problem?.detail !== "string"
       ? unsupported
       : typeof fix === "string"
-        ? `${problem.detail.replace(/\.$/, "")}. ${fix}`
+        ? joinSentences(problem.detail, fix)
         : problem.detail;
   throw new Failure(exit.error, safe(`${source}: ${reason}`));
 }

@@ -2,6 +2,7 @@
 import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
 import { messageOf, notServingText, refusals } from "../../base/errors";
+import { joinSentences } from "../../base/text/sentences";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { canWrite, writableKinds } from "../../service/status/verdict-types";
 import { askCause } from "../../transport/peer/sealed-cause";
@@ -185,5 +186,7 @@ export function refusalOf({ status, text, problem }: RestResponse<unknown>): str
   if (type === "urn:keelson:problem:not-found")
     return "this member runs an older Keelson version that does not support this command";
   if (problem?.etcd?.message === refusals.authFailed.text) return detail;
-  return status === 401 || status === 403 ? `${detail} Log in with --user or --token-file.` : detail;
+  return status === 401 || status === 403
+    ? joinSentences(detail, "Log in with --user or --token-file.")
+    : detail;
 }

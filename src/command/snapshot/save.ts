@@ -15,6 +15,7 @@ import {
   type SnapshotFacts,
 } from "../../storage/snapshot-file";
 import { encrypt } from "../../base/crypto/age/stream";
+import { joinSentences } from "../../base/text/sentences";
 import { PartialFile } from "./partial-file";
 
 const pollMs = 200;
@@ -182,7 +183,8 @@ async function ask<Body>(rest: RestClient, method: string, path: string, json?: 
   if (body !== undefined) return body;
   const summary = `${method} ${path} at ${rest.endpoint} returned status ${status}`;
   if (problem !== undefined) {
-    throw new Refused(status, `${summary}: ${problem.detail ?? ""} ${problem.fix ?? ""}`.trimEnd());
+    const texts = [problem.detail, problem.fix].filter((part) => typeof part === "string");
+    throw new Refused(status, `${summary}: ${joinSentences(...texts)}`.trimEnd());
   }
   const start = JSON.stringify(text.slice(0, 100).trim());
   throw new Error(`${summary} ${start}; check that the endpoint is a Keelson member, not etcd or a proxy`);

@@ -12,6 +12,7 @@ import { Bytes, type Command, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { Query } from "../../query";
 import { plural } from "../../../base/text/format";
+import { joinSentences } from "../../../base/text/sentences";
 import { fieldText, plainLine } from "../../../values/visible";
 import { StaleNotice } from "./banners";
 import { keyHref, prefixHref } from "./list-url";
@@ -142,7 +143,7 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
       return refused("You do not have permission to access these keys.");
     throw error;
   }
-  if (plan instanceof Problem) return refused(`${plan.message} ${plan.details.fix ?? ""}`.trim());
+  if (plan instanceof Problem) return refused(joinSentences(plan.message, plan.details.fix));
   const guards = await guardsOf(request, prefix, plan.writes);
   const content = planContent(request, plan, {
     guards,

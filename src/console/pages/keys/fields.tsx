@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** Form fields shared by several key pages. */
 import { fromBinaryString } from "../../../base/bytes";
+import { joinSentences } from "../../../base/text/sentences";
 import type { SearchText } from "../../../service/browse/key-search";
 import { Problem } from "../../../api/http/problem";
 import { Checkbox, Field, TextInput } from "../../components/form";
@@ -82,7 +83,7 @@ export function WhenField({
   readonly value: string;
   readonly read: unknown;
 }): Html {
-  const problem = read instanceof Problem ? `${read.message} ${read.details.fix ?? ""}` : undefined;
+  const problem = read instanceof Problem ? joinSentences(read.message, read.details.fix) : undefined;
   const moments = request.services.moments.list(request.call).map((moment) => moment.name);
   return (
     <Field label={label} for={name} problem={problem}>

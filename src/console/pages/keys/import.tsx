@@ -2,6 +2,7 @@
 /** Imports a file of keys. First shows what would be written, then writes it in batches as a job. */
 import { emptyBytes } from "../../../base/bytes";
 import { countOf, plural } from "../../../base/text/format";
+import { joinSentences } from "../../../base/text/sentences";
 import {
   formatChoices,
   formatTitles,
@@ -152,7 +153,7 @@ export const previewImport: Action = {
       read = await planImport(request, file.bytes, options);
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
-      return rejected([error.message, error.details.fix, "Nothing was imported."].filter(Boolean).join(" "));
+      return rejected(joinSentences(error.message, error.details.fix, "Nothing was imported."));
     }
     const content = planContent(request, read.plan, {
       verb: "Import",

@@ -15,6 +15,7 @@ import { Amount, Bytes, CommandsSection, Time } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, written } from "../../../base/text/format";
+import { joinSentences } from "../../../base/text/sentences";
 import { keelson, keelsonWith } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 import { compareHref, momentHref, untilHelp, untilOf, untilProblem } from "./urls";
@@ -167,7 +168,7 @@ export const nameMoment: Action = {
     const fault = faultOfName(name);
     if (fault !== undefined) return again({ name: fault });
     const at = await revisionOfText(request, typed.at);
-    if (at instanceof Problem) return again({ at: `${at.message} ${at.details.fix ?? ""}` });
+    if (at instanceof Problem) return again({ at: joinSentences(at.message, at.details.fix) });
     const untilMs = untilOf(request, typed.until);
     if (untilMs === undefined) return again({ until: untilProblem });
     try {

@@ -1,6 +1,7 @@
 /** The action that opens a point in time or a backup as a preview. */
 import { toBinaryString } from "../../../base/bytes";
 import { StoreError } from "../../../base/errors";
+import { joinSentences } from "../../../base/text/sentences";
 import { IdentityError } from "../../../service/restore/identities";
 import type { Preview } from "../../../service/restore/preview";
 import { Problem } from "../../../api/http/problem";
@@ -36,7 +37,7 @@ export const openBackup: Action = {
       const rejected: Rejected = {
         value: name ?? point,
         series,
-        problem: [error.message, fix ?? []].flat().join(" "),
+        problem: joinSentences(error.message, fix),
         isAboutIdentity: error instanceof IdentityError,
       };
       const source = name === undefined ? "point" : "backup";

@@ -17,6 +17,7 @@ import { address } from "../../query";
 import { bytesOf, countOf, plural, written } from "../../../base/text/format";
 import { parseAgeMs } from "../../../base/text/time";
 import { faultOfName } from "../../../base/domain/history-point";
+import { joinSentences } from "../../../base/text/sentences";
 import { ctl, curl, keelson } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
 
@@ -89,7 +90,7 @@ const compactPreview: Page = {
 
 async function preview(request: PageRequest, given: string | undefined): Promise<PageContent> {
   const { text, target } = await chosenTarget(request, given);
-  const problem = target instanceof Problem ? `${target.message} ${target.details.fix ?? ""}` : undefined;
+  const problem = target instanceof Problem ? joinSentences(target.message, target.details.fix) : undefined;
   return {
     title: "Compact history",
     trail,
