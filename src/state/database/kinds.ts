@@ -46,8 +46,11 @@ export type Scope = "replicated" | "local";
 
 interface Declaration<Value> extends Fates {
   readonly scope: Scope;
-  /** The lowest feature level at which members compare this kind. Set it for every new kind, which older releases do not hash. */
-  readonly comparedFromLevel?: number;
+  /**
+   * The feature level that introduces this kind. Set it for every new kind. Below that level, comparisons and online
+   * restores treat the kind as unknown, because members of older releases do.
+   */
+  readonly fromLevel?: number;
   readonly codec: Codec<Value>;
   /**
    * With encryption at rest, the value and the key of a row are encrypted, and all keys are held in memory. Exceptions:
@@ -152,6 +155,11 @@ export class Catalog {
 
   where(test: (kind: Kind) => boolean): Kind[] {
     return [...this.#kinds].filter(test);
+  }
+
+  /** Returns the kinds that every member of a cluster at this feature level knows. */
+  knownAt(level: number): Kind[] {
+    return this.where(({ fromLevel = 0 }) => fromLevel <= level);
   }
 
   /** The kind of a row. Undefined for a row that only a newer release knows. */

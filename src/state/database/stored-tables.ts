@@ -39,8 +39,8 @@ export function replicatedParts(level: number = newestLevel): string[] {
   return [
     ...Object.entries(tableScopes).flatMap(([table, scope]) => (scope === "replicated" ? [table] : [])),
     ...storedKinds
-      .where((kind) => kind.scope === "replicated" && !("isHashedAsUnknown" in kind))
-      .filter(({ comparedFromLevel = 0 }) => comparedFromLevel <= level)
+      .knownAt(level)
+      .filter((kind) => kind.scope === "replicated" && !("isHashedAsUnknown" in kind))
       .map(labelOf),
   ];
 }

@@ -1,9 +1,16 @@
 import { expect, test } from "bun:test";
-import { guardedFormat, guardedFormatLevel, passwordRevisionsLevel } from "../../base/feature-level";
+import {
+  guardedFormat,
+  guardedFormatLevel,
+  passwordRevisionsLevel,
+  standbyLevel,
+} from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "./graft";
 import { restoreKind } from "./restores";
 import { resetSourceId } from "../migration";
+import { Generation } from "../database/generation";
+import { delaysKind } from "../standby/delays";
 import { StateMachine } from "../state-machine";
 import { apply, bytes, put } from "../test-support";
 
@@ -139,4 +146,19 @@ test.each([
   const { auth } = StateMachine.open(snapshot.database);
   expect([auth.enabled, auth.refusalOfRoot({ user: "root" })]).toEqual([true, undefined]);
   expect(auth.user("root")!.password.toBase64()).toBe(expected);
+});
+
+test.each([
+  [standbyLevel - 1, false],
+  [standbyLevel, true],
+])("at feature level %d, a restore takes the snapshot's standby delays: %p", (featureLevel, takesDelays) => {
+  const snapshot = new Generation(openStateDatabase(":memory:"));
+  snapshot.settings.value(delaysKind).set([{ fromMs: 0, untilMs: 500, fromRevision: 0, untilRevision: 1 }]);
+  snapshot.journal.commit();
+  const running = open();
+  running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
+  apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel } });
+  running.close();
+  graftState(snapshot.database, running.database, { restore, index: 3, term: 1, atMs: 1_000 });
+  expect(StateMachine.open(snapshot.database).standby.delayAt(100) !== undefined).toBe(takesDelays);
 });

@@ -43,6 +43,7 @@ export function graftState(
   const previous = new Generation(running);
   const { position: before, format } = previous.journal;
   assert(before.appliedIndex === index - 1, `entry ${index} does not follow ${before.appliedIndex}`);
+  previous.loadMetadata();
   const original = new Generation(snapshot);
   if (restore.withUsers) original.loadMetadata();
   const restored = new Generation(snapshot);
@@ -55,9 +56,13 @@ export function graftState(
   // The two databases may have different data keys, so these rows are encoded anew.
   for (const row of running.query("SELECT * FROM kept_results ORDER BY rowid").values() as ResultRow[])
     restored.kept.insert(decodeResultRow(row, previous.journal.sealer));
+  // The snapshot may come from a cluster with a higher feature level than this one.
+  const knownKinds = storedKinds.knownAt(previous.cluster.featureLevel);
+  const settingsWith = (...fates: Fates["restore"][]): string =>
+    rowsOfKinds(knownKinds.filter((kind) => fates.includes(kind.restore)));
   const fromSnapshot = settingsWith("from-snapshot", ...(restore.withUsers ? (["with-users"] as const) : []));
   // Bulk rows of unknown kinds may refer to past revisions, so they are dropped. Other unknown rows stay.
-  const isUnknownBulk = `(name >= '${bulkPrefix}' AND NOT ${rowsOfKinds(storedKinds.where(() => true))})`;
+  const isUnknownBulk = `(name >= '${bulkPrefix}' AND NOT ${rowsOfKinds(knownKinds)})`;
   removeRows(journal, "settings", `NOT ${fromSnapshot}`);
   const fromCluster = running.query<StoredSetting, []>(
     `SELECT * FROM settings WHERE NOT (${fromSnapshot} OR ${settingsWith("drop")} OR ${isUnknownBulk}) ORDER BY rowid`,
@@ -78,7 +83,6 @@ export function graftState(
   position.appliedTerm = before.appliedTerm;
   restored.loadMetadata();
   if (restore.withUsers) {
-    previous.loadMetadata();
     if (restore.keepsAuth) restored.auth.enableWith(previous.auth.user(rootName));
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);
     if (previous.cluster.featureLevel >= revocationLevel) {
@@ -105,8 +109,4 @@ export function graftState(
   restored.digest.save();
   journal.flushedIndex = 0;
   journal.commit();
-}
-
-function settingsWith(...fates: Fates["restore"][]): string {
-  return rowsOfKinds(storedKinds.where((kind) => fates.includes(kind.restore)));
 }

@@ -27,7 +27,7 @@ export const delaysKind = declareValue({
   name: "standby delays",
   codec: jsonCodec(Type.Array(DelayShape)),
   scope: "replicated",
-  comparedFromLevel: standbyLevel,
+  fromLevel: standbyLevel,
   restore: "from-snapshot",
   rebase: "keep",
   export: "keep",

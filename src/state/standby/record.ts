@@ -73,7 +73,7 @@ export const standbyKind = declareValue({
   name: "standby",
   codec: jsonCodec(RecordShape),
   scope: "replicated",
-  comparedFromLevel: standbyLevel,
+  fromLevel: standbyLevel,
   ...clusterFates,
 });
 
