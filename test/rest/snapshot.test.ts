@@ -196,7 +196,7 @@ describe("keelson snapshot", () => {
       database.write(to, database.lastIndexOf(from));
       return Buffer.concat([database, createHash("sha256").update(database).digest()]);
     };
-    bad.push(["newer", forged(bytes, '"format":1', '"format":2'), "newer Keelson"]);
+    bad.push(["newer", forged(bytes, '"format":1', '"format":3'), "newer Keelson"]);
     const older = readFileSync(await makeSnapshot(scratchDir("older")));
     const newer = Buffer.from(older);
     newer.writeUInt32BE(newestStateFormat + 1, 60);

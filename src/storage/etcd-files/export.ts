@@ -73,7 +73,8 @@ export function planExport(
   const exported = new ExportedSettings(decoded);
   const keys = new KeyBucket(journal, exported.takeValue(bumpsKind) ?? [], step);
   const authState = exported.takeValue(authStateKind) ?? initialAuthState;
-  const hasOwnAuth = authState.enabled && standby?.role === "standby" && standby.access?.isEnabled === false;
+  const isStandby = standby?.role === "standby";
+  const hasOwnAuth = authState.enabled && isStandby && standby.access?.isEnabled === false;
   const auth = authBuckets({ ...authState, enabled: authState.enabled && !hasOwnAuth }, exported);
   let missingMarks = sums[otherTables.indexOf("time_marks")]![0];
   const parts = planBoltFile([
@@ -89,6 +90,7 @@ export function planExport(
         ...(hasOwnAuth && { hasOwnAuth }),
         versions: sums.reduce((left, table) => left - table[0], rows.count),
       },
+      isStandby,
       results: results.map((row) => decodeResultRow(row, journal.sealer)),
       settings: exported.kept(),
       times: timesUpTo(database, revision, step).map((mark) => (missingMarks--, mark)),

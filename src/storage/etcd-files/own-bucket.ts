@@ -32,7 +32,13 @@ const factsKey = Buffer.from("facts");
  * The bucket's format version. Readers skip unknown keys. Raise the version only for new data that older readers must
  * not skip.
  */
-const format = 1;
+const ordinaryFormat = 1;
+/**
+ * The format of a standby's snapshot. The layout is the same, but a restore must end the standby role. Releases before
+ * 0.7.0 cannot do that, so they must refuse the file.
+ */
+const standbyFormat = 2;
+const newestFormat = standbyFormat;
 /** A long list is split over numbered keys, such as `times/N`. This is the approximate size of each key's value. */
 const valueLengthMax = 256 * 1024;
 
@@ -56,12 +62,14 @@ export interface OwnFacts {
 
 interface OwnContent {
   readonly facts: OwnFacts;
+  readonly isStandby: boolean;
   readonly results: Iterable<ResultRow>;
   readonly settings: Iterable<readonly [name: string, value: string]>;
   readonly times: Iterable<readonly [revision: Revision, timeMs: number]>;
 }
 
-export function ownBucket({ facts, results, settings, times }: OwnContent): BucketSource {
+export function ownBucket({ facts, isStandby, results, settings, times }: OwnContent): BucketSource {
+  const format = isStandby ? standbyFormat : ordinaryFormat;
   let before: readonly [number, number] = [0, 0];
   return bucketOf(bucketName, [
     [factsKey, Buffer.from(JSON.stringify({ format, ...facts }))],
@@ -103,10 +111,10 @@ export function ownFacts(reader: BucketReader, written: Revision): OwnFacts | un
   const value = reader.get(bucketName, factsKey);
   if (value === undefined) return undefined;
   const facts = parse(reader, value) as OwnFacts & { readonly format: number };
-  if (facts.format > format) {
+  if (facts.format > newestFormat) {
     throw new BadSnapshot(
       `${reader.path} has format ${facts.format}, written by a newer Keelson; this release supports ` +
-        `formats up to ${format}: use the newer version`,
+        `formats up to ${newestFormat}: use the newer version`,
     );
   }
   const numbers = [facts.appliedIndex, facts.appliedTerm, facts.revision, facts.compactedRevision];

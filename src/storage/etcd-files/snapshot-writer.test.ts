@@ -165,7 +165,7 @@ test("Keelson's bucket is ignored after later writes by etcd, and rejected if ne
   const file = saved(richState());
   const stale = restored(edited(file, '"revision":4', '"revision":3'));
   expect([stale.revision, stale.times.timeOf(4), stale.storedResults.lastMs]).toEqual([4, undefined, 0]);
-  expect(() => restored(edited(file, '"format":1', '"format":2'))).toThrow("written by a newer Keelson");
+  expect(() => restored(edited(file, '"format":1', '"format":3'))).toThrow("written by a newer Keelson");
   for (const damage of ['[2,"x"]', "[2,"])
     expect(() => restored(edited(file, "[2,5000]", damage))).toThrow("is damaged");
 });
