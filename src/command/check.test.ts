@@ -121,17 +121,24 @@ test("warns of certificates that have expired or lack the advertised address", (
   expect(warningsOf("127.0.0.9", 1)).toContain("own.crt is not valid for https://127.0.0.9:2379");
 });
 
-test("warns of a standby's client certificate that has expired", () => {
+test("warns of a standby's certificates that have expired", () => {
   const ca = new TestCa(directory);
   const checkWithDaysLeft = (days: number) => {
     const { certFile, keyFile } = ca.issue("standby", { until: new Date(Date.now() + days * 86_400_000) });
     const source = "--standby-of=https://127.0.0.9:2379";
-    return check([source, `--standby-cert=${certFile}`, `--standby-key=${keyFile}`]);
+    return check([
+      source,
+      `--standby-cacert=${certFile}`,
+      `--standby-cert=${certFile}`,
+      `--standby-key=${keyFile}`,
+    ]);
   };
   expect(checkWithDaysLeft(1)).toMatchObject({ code: 0, error: "" });
   expect(checkWithDaysLeft(-0.5)).toMatchObject({
     code: 0,
-    error: expect.stringMatching(/--standby-cert: .*standby\.crt expired at/),
+    error: expect.stringMatching(
+      /--standby-cacert: .* expired at .*\n.*--standby-cert: .*standby\.crt expired at/,
+    ),
   });
 });
 

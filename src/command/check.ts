@@ -130,16 +130,30 @@ export function standbyFileProblems({ standby }: ServerOptions): string[] {
   });
 }
 
-/** Warns if the client certificate for the source is not valid now. `standbyFileProblems` reports an unreadable one. */
+/** Warns of --standby-* certificates that are expired or not valid yet. Unreadable files are reported separately. */
 function standbyValidityWarnings({ standby }: ServerOptions): string[] {
-  const certFile = standby?.tls.certFile;
-  const chain = certFile === undefined ? undefined : attempt(() => readCertificates(certFile));
-  if (chain === undefined) return [];
-  const expiresAtMs = Math.min(...chain.map(({ notAfterMs }) => notAfterMs));
-  if (expiresAtMs < Date.now())
-    return [`--standby-cert: ${certFile} expired at ${new Date(expiresAtMs).toISOString()}; renew it`];
-  const isNotValidYet = chain[0]!.notBeforeMs > Date.now();
-  return isNotValidYet ? [`--standby-cert: ${certFile} is not valid yet; check the clock`] : [];
+  const { caFile, certFile } = standby?.tls ?? {};
+  const [cas, chain] = [caFile, certFile].map((file) =>
+    file === undefined ? undefined : attempt(() => readCertificates(file)),
+  );
+  const warnings: string[] = [];
+  // A CA bundle needs only one valid certificate, whereas all certificates of a chain must be valid.
+  if (cas !== undefined)
+    warnings.push(
+      ...expiryWarnings(`--standby-cacert: ${caFile}`, Math.max(...cas.map((ca) => ca.notAfterMs))),
+    );
+  if (chain !== undefined) {
+    const name = `--standby-cert: ${certFile}`;
+    warnings.push(...expiryWarnings(name, Math.min(...chain.map(({ notAfterMs }) => notAfterMs))));
+    if (chain[0]!.notBeforeMs > Date.now()) warnings.push(`${name} is not valid yet; check the clock`);
+  }
+  return warnings;
+}
+
+function expiryWarnings(name: string, expiresAtMs: number): string[] {
+  return expiresAtMs < Date.now()
+    ? [`${name} expired at ${new Date(expiresAtMs).toISOString()}; renew it`]
+    : [];
 }
 
 /** Throws if a certificate, key, CA or CRL file cannot be used, or if managed peers are not authenticated. */
@@ -166,10 +180,7 @@ function certificateWarnings(options: ServerOptions): string[] {
 
 /** Finds certificates that are not valid now, or not for the member's advertised addresses. */
 function validityWarnings(files: TlsFiles, options: ServerOptions): string[] {
-  const warnings = files
-    .current()
-    .expiries.filter(({ atMs }) => atMs < Date.now())
-    .map(({ file, atMs }) => `${file} expired at ${new Date(atMs).toISOString()}; renew it`);
+  const warnings = files.current().expiries.flatMap(({ file, atMs }) => expiryWarnings(file, atMs));
   const { certFile } = files.settings;
   if (certFile === undefined) return warnings;
   const leaf = readCertificates(certFile)[0]!;
