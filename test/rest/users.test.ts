@@ -137,6 +137,7 @@ describe("[E17] one member with users", () => {
       });
     const refused = saving("alice:a:b");
     expect(await new Response(refused.stderr).text()).toContain(refusals.permissionDenied.text);
+    expect(await new Response(saving("alice:wrong").stderr).text()).toContain(". Pass --user");
     expect(await saving(`root:${rootPassword}`).exited).toBe(0);
     expect(existsSync(file)).toBe(true);
   });

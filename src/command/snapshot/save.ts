@@ -183,7 +183,9 @@ async function ask<Body>(rest: RestClient, method: string, path: string, json?: 
   if (body !== undefined) return body;
   const summary = `${method} ${path} at ${rest.endpoint} returned status ${status}`;
   if (problem !== undefined) {
-    const texts = [problem.detail, problem.fix].filter((part) => typeof part === "string");
+    // The server's advice on logging in is written for HTTP clients.
+    const fix = status === 401 ? "Pass --user with the current password, or --token-file." : problem.fix;
+    const texts = [problem.detail, fix].filter((part) => typeof part === "string");
     throw new Refused(status, `${summary}: ${joinSentences(...texts)}`.trimEnd());
   }
   const start = JSON.stringify(text.slice(0, 100).trim());
