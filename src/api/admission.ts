@@ -3,6 +3,7 @@
  * order (E4): learner, client version, leader, permission. Before them all, the member must have the cluster's data.
  */
 import { refuse } from "../base/errors";
+import { waitIn } from "../base/trace";
 import type { Call } from "./call";
 import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
 import type { Identification, MemberView } from "./member-view";
@@ -76,9 +77,14 @@ export class Admission {
    * has been read. Returns undefined for calls that do not require root: their writes are authorized when they are
    * applied.
    */
-  confirm(rules: Rules, call: Pick<Call, "caller">, withoutQuorum = false): Promise<void> | undefined {
+  confirm(
+    rules: Rules,
+    call: Pick<Call, "caller" | "trace">,
+    withoutQuorum = false,
+  ): Promise<void> | undefined {
     if (rules.permission !== "root") return undefined;
-    return this.member.awaitCurrentState?.(withoutQuorum).then(() => this.#judgeCaller(rules, call.caller));
+    const current = this.member.awaitCurrentState?.(withoutQuorum);
+    return current && waitIn("consensus", call, current).then(() => this.#judgeCaller(rules, call.caller));
   }
 
   /** Throws if the member has not received the cluster's data or is fenced, unless the rules allow that. */

@@ -1,9 +1,10 @@
 import { clientOf } from "../base/byte-budget";
 import { refuse } from "../base/errors";
+import { waitIn } from "../base/trace";
 import type { Call } from "./call";
 
 /** The fields of `Call` that tell the gate who waits, and when that caller cancels. */
-type Waiting = Pick<Call, "canceled" | "onCancel"> & Partial<Pick<Call, "caller" | "remote">>;
+type Waiting = Pick<Call, "canceled" | "onCancel"> & Partial<Pick<Call, "caller" | "remote" | "trace">>;
 
 /** Counts tasks, in total and for each client, and admits them by the rule of `base/domain/shared-pool.ts`. */
 class Tasks {
@@ -64,7 +65,7 @@ export class Gate {
     if (caller?.canceled === true) throw refuse("canceled");
     const client = clientOf(caller?.caller?.user ?? "", caller?.remote);
     if (this.#running.admits(client)) this.#running.add(client, 1);
-    else if (this.#queued.admits(client)) await this.#turn(client, caller);
+    else if (this.#queued.admits(client)) await waitIn("queue", caller, this.#turn(client, caller));
     else throw refuse("overloaded");
     try {
       return await task();

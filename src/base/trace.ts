@@ -1,4 +1,6 @@
 /** Timings and counts of one request, recorded as it passes through the member, to explain slow requests. */
+import type { Message } from "@bufbuild/protobuf";
+import type { StoreError } from "./errors";
 
 /** The key or key range of a request. The fields mean the same as in etcd's API. */
 export interface TracedKeys {
@@ -6,20 +8,37 @@ export interface TracedKeys {
   readonly rangeEnd?: Uint8Array;
 }
 
+export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
+export type Stage = (typeof stageNames)[number];
+
+/** The place of a sampled request in a distributed trace (`tracing/README.md`). IDs are in hex. */
+export interface Sample {
+  readonly traceId: string;
+  /** The caller's span. Undefined if the trace starts at this member. */
+  readonly parentSpanId: string | undefined;
+  /** The caller's `tracestate` header, or empty. */
+  readonly traceState: string;
+  /** True if the request is sampled only because its caller asked for that. */
+  readonly isForced: boolean;
+}
+
+/** A message on a long-lived stream that is exported like a request of its own. */
+export interface SampledMessage {
+  readonly trace: Trace;
+  end(error?: StoreError): void;
+}
+
+const systemNowMs = (): number => performance.now();
+
 /**
- * Every request has a trace, so it must be cheap: it reuses clock readings that the member takes anyway.
- * Times are monotonic, and 0 for a stage that the request has not reached.
+ * A request is in one stage at a time, and may return to a stage. Every request has a trace, so it must be cheap: a
+ * request that does not wait unusually only reuses clock readings that the member takes anyway. Times are monotonic.
  */
 export class Trace {
   keys: TracedKeys | undefined = undefined;
   writes = false;
-  /** When the request began to wait for consensus. */
-  askedAtMs = 0;
-  /** For a write: when applying its committed entry began. For a read: when the state reached the read index. */
-  agreedAtMs = 0;
-  /** When reading or applying began and ended. */
-  beganAtMs = 0;
-  endedAtMs = 0;
+  /** Whether this member has applied a write of the request. */
+  isApplied = false;
   /** How long the request kept the event loop busy. The pauses between slices of long work do not count. */
   busyMs = 0;
   /** The number of keys that the request has read. */
@@ -28,20 +47,68 @@ export class Trace {
   streamedBytes = 0;
   /** The quotas that have counted this request (`member/quotas/limiter.ts`). */
   countedBy: object[] | undefined = undefined;
+  /** Set if the request is sampled for distributed tracing. */
+  sample: Sample | undefined = undefined;
+  /** Set on a long-lived stream while distributed tracing is enabled. Returns undefined if the message is not sampled. */
+  sampleMessage: ((request: Message) => SampledMessage | undefined) | undefined = undefined;
 
-  constructor(readonly startedAtMs: number) {}
+  /** Undefined until the request enters a stage. */
+  #stage: Stage | undefined = undefined;
+  /** The totals below cover the time up to here. */
+  #sinceMs: number;
+  /** When the last measured work ended. 0 if the request has entered a stage since. */
+  #workedUntilMs = 0;
+  #receiveMs = 0;
+  #consensusMs = 0;
+  #queueMs = 0;
+  #executeMs = 0;
+
+  constructor(
+    readonly startedAtMs: number,
+    private readonly nowMs: () => number = systemNowMs,
+  ) {
+    this.#sinceMs = startedAtMs;
+  }
 
   touches(keys: TracedKeys | undefined): void {
     this.keys = keys;
   }
 
+  /**
+   * Ends the current stage. Without `atMs`, only a sampled request reads the clock. Any other enters the stage at the
+   * last time that it knows.
+   */
+  enter(stage: Stage, atMs = this.sample === undefined ? this.#workedUntilMs : this.nowMs()): void {
+    const spentMs = atMs - this.#sinceMs;
+    if (spentMs > 0) {
+      this.#sinceMs = atMs;
+      const left = this.#stage ?? "receive";
+      if (left === "receive") this.#receiveMs += spentMs;
+      else if (left === "consensus") this.#consensusMs += spentMs;
+      else if (left === "queue") this.#queueMs += spentMs;
+      else if (left === "execute") this.#executeMs += spentMs;
+    }
+    this.#stage = stage;
+    this.#workedUntilMs = 0;
+  }
+
+  /** See {@link waitIn}. */
+  waits(stage: Stage, wait: Promise<unknown>): void {
+    this.enter(stage, this.nowMs());
+    // If the wait fails, the request stays in its stage, and the caller handles the error.
+    wait.then(
+      () => this.enter("execute", this.nowMs()),
+      () => undefined,
+    );
+  }
+
   proposed(atMs: number): void {
     this.writes = true;
-    this.askedAtMs = atMs;
+    this.enter("consensus", atMs);
   }
 
   applied(beganAtMs: number, tookMs: number): void {
-    this.agreedAtMs = this.beganAtMs = beganAtMs;
+    this.isApplied = true;
     this.worked(beganAtMs, tookMs, 0);
   }
 
@@ -50,30 +117,45 @@ export class Trace {
     this.busyMs += tookMs;
     this.found += found;
     if (beganAtMs === undefined) return;
-    this.beganAtMs ||= beganAtMs;
-    this.endedAtMs = beganAtMs + tookMs;
+    this.enter("execute", beganAtMs);
+    this.#workedUntilMs = beganAtMs + tookMs;
+  }
+
+  /**
+   * Splits the request's duration into stages. If the request failed midway, the remaining time is counted in the stage
+   * where it failed. A request that never entered a stage has only executed.
+   */
+  stages(durationMs: number): Record<Stage, number> {
+    const totals = {
+      receive: this.#receiveMs,
+      consensus: this.#consensusMs,
+      queue: this.#queueMs,
+      execute: this.#executeMs,
+      respond: Infinity,
+    };
+    const lastStageUntilMs = this.#workedUntilMs || this.startedAtMs + durationMs;
+    totals[this.#stage ?? "execute"] += Math.max(0, lastStageUntilMs - this.#sinceMs);
+    // "respond" gets what is left, because a duration may exclude the waits for a slow client.
+    let leftMs = durationMs;
+    for (const stage of stageNames) {
+      totals[stage] = Math.min(totals[stage], leftMs);
+      leftMs -= totals[stage];
+    }
+    return totals;
   }
 }
 
-export const stageNames = ["receive", "consensus", "queue", "execute", "respond"] as const;
-export type Stage = (typeof stageNames)[number];
+/** Returns `wait`, and counts the time until it resolves in `stage`. It reads the clock twice, so avoid it on a hot path. */
+export function waitIn<Result>(
+  stage: Stage,
+  request: { readonly trace?: Trace | undefined } | undefined,
+  wait: Promise<Result>,
+): Promise<Result> {
+  request?.trace?.waits(stage, wait);
+  return wait;
+}
 
-/**
- * Splits a request's duration into stages. If the request failed midway, the remaining time is counted in the stage
- * where it failed.
- */
-export function stagesOf(trace: Trace, durationMs: number): Record<Stage, number> {
-  const { startedAtMs, askedAtMs, agreedAtMs, beganAtMs, endedAtMs } = trace;
-  const endMs = startedAtMs + durationMs;
-  const passed = [askedAtMs, agreedAtMs, beganAtMs, endedAtMs];
-  const last = passed.findLastIndex((atMs) => atMs > 0);
-  const stages = { receive: 0, consensus: 0, queue: 0, execute: 0, respond: 0 };
-  if (last === -1) return { ...stages, execute: durationMs };
-  let sinceMs = startedAtMs;
-  stageNames.forEach((stage, at) => {
-    const untilMs = at > last ? endMs : Math.min(endMs, Math.max(sinceMs, passed[at]!));
-    stages[stage] = untilMs - sinceMs;
-    sinceMs = untilMs;
-  });
-  return stages;
+/** The field that links a log line about a request to its distributed trace. Empty if the request is not sampled. */
+export function traceIdField(trace: Trace | undefined): { readonly trace_id?: string } {
+  return trace?.sample === undefined ? {} : { trace_id: trace.sample.traceId };
 }

@@ -17,6 +17,7 @@ import type { WatchHub } from "../watch/hub";
 import { decodeCommand } from "./requests/command-codec";
 import type { Lessor, LeaseSource, LeaseTiming } from "./leases/lessor";
 import type { Clock } from "../base/ports";
+import { traceIdField } from "../base/trace";
 import type { WriteCharges } from "./quotas/write-charges";
 import type { Proposal, Proposals } from "./requests/proposals";
 import type { Scheduler } from "./scheduling/scheduler";
@@ -238,7 +239,10 @@ export class Applier {
       observer?.applied(work.command, result, tookMs, work.proposal !== undefined);
     if (tookMs >= warningApplyMs) {
       this.slowCount++;
-      this.parts.host.slow(slowCommand(work.command, tookMs, warningApplyMs));
+      this.parts.host.slow({
+        ...slowCommand(work.command, tookMs, warningApplyMs),
+        ...traceIdField(work.proposal?.trace),
+      });
     }
     if (work.proposal !== undefined) charges.noticeApplied(result, changes, state.copiedBytes);
     work.proposal?.trace?.applied(work.startedAtMs, tookMs);

@@ -7,6 +7,7 @@ import { refuse, refuseApplied, type RefusalName } from "../base/errors";
 import { authRetryLevel, newestLevel } from "../base/feature-level";
 import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
+import { waitIn } from "../base/trace";
 import type { Ports } from "./ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -213,10 +214,10 @@ export class Member {
     author?: Author,
   ): Promise<Extract<ApplyResult, { kind: Kind }>> {
     if (author !== undefined && this.state.refusalOf(author.caller, operation) !== undefined) {
-      await this.#refuseForbidden(operation, author);
+      await waitIn("consensus", author, this.#refuseForbidden(operation, author));
     }
     const admitted = author && this.quotas.admitWrite(author, operation);
-    const finish = admitted instanceof Promise ? await admitted : admitted;
+    const finish = admitted instanceof Promise ? await waitIn("queue", author, admitted) : admitted;
     const authRevision = author?.caller.authRevision ?? 0n;
     let result: ApplyResult;
     try {

@@ -92,7 +92,7 @@ export async function revisionAt(
   services: ApiServices,
   { serializable = false, allowsFuture = false } = {},
 ): Promise<bigint> {
-  if (!serializable) await services.history.catchUp();
+  if (!serializable) await services.history.catchUp(call);
   const point = await resolveReadablePoint({ services, call, nowMs: Date.now(), allowsFuture }, text);
   if (point instanceof Problem) throw point;
   return BigInt(point.revision);

@@ -24,6 +24,6 @@ export function callsOf(run: Run): (operation: { readonly number: number }) => C
   return ({ number }) =>
     new PlainCall(nobody, undefined, {
       remote: `192.0.2.${Math.max(6, number % 10)}:1`,
-      trace: new Trace(0),
+      trace: new Trace(0, () => 0),
     });
 }

@@ -153,7 +153,7 @@ export const endRollback: Action = {
   async run(request) {
     const { form, services, call } = request;
     const how = form.text("keep") === undefined ? "roll-back" : "keep";
-    await services.history.catchUp();
+    await services.history.catchUp(call);
     const rollback = services.rollbacks
       .list(call)
       .find(({ revision }) => String(revision) === form.text(how));

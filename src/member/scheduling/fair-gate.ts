@@ -1,5 +1,6 @@
 /** Limits how many long tasks run at the same time, like `api/gate.ts`, but gives free slots to the flows in turn. */
 import { refuse } from "../../base/errors";
+import { waitIn } from "../../base/trace";
 import type { Flow, Requester } from "./flow";
 import { FlowQueue, type Share } from "./flow-queue";
 
@@ -44,7 +45,7 @@ export class FairGate {
     const flow = this.options.flowOf(call);
     const share = this.queue.shareOf(flow);
     if (share.waiting === 0 && this.#mayStart(share)) this.#hold(share, 1);
-    else await this.#wait(flow, share, call);
+    else await waitIn("queue", call, this.#wait(flow, share, call));
     try {
       return await task();
     } finally {

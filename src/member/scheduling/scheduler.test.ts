@@ -129,6 +129,15 @@ describe("writes", () => {
     ]);
   });
 
+  test("the wait of a write for its turn counts as the stage queue", () => {
+    const { clock, writer } = flooded();
+    const call = Object.assign(callOf("api", "/registry/events/a"), {
+      trace: new Trace(clock.monotonicMs()),
+    });
+    void writer("api", "/registry/events/a", { call })();
+    expect(call.trace.stages(50).queue).toBe(50);
+  });
+
   test("the window adapts to a slow disk", () => {
     const { lightMs, rate } = flooded({ baseMs: 15 });
     expect(lightMs).toBeLessThan(40);

@@ -2,6 +2,7 @@
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { Clock } from "../../base/ports";
+import { waitIn } from "../../base/trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { ApplyResult } from "../../state/results";
 import { contendedResponsesMax } from "../../watch/bounds";
@@ -159,6 +160,7 @@ export class Scheduler {
     read: () => Result | Promise<Result>,
     kind: FlowKind = "read",
   ): Promise<Result> {
+    call.trace?.enter("queue");
     return new Promise((resolve, reject) => {
       this.#push(this.#flowOf(kind, call), call, () => {
         try {
@@ -198,13 +200,14 @@ export class Scheduler {
    * long the last slice took, and `bytes` is what it produced.
    */
   nextSlice(call: Requester, sliceMs: number, bytes = 0): Promise<void> {
-    return new Promise((resolve) => {
+    const turn = new Promise<void>((resolve) => {
       if (!this.isEnabled) return this.parts.clock.defer(resolve);
       this.#push(this.#flowOf("list", call), call, () => {
         this.didSlice(sliceMs, bytes);
         resolve();
       });
     });
+    return waitIn("queue", call, turn);
   }
 
   /**

@@ -96,6 +96,7 @@ export class WriteQueue {
     if (this.queue.size === 0 && this.#isOpen) return this.#start(share, write, sinceMs);
     if (this.#waitingBytes > uncommittedBytesMax * (share.waiting > 0 ? 1 : 2))
       throw refuse("requestTooManyRequests");
+    write.author.trace?.enter("queue", sinceMs);
     return new Promise((resolve, reject) => {
       const turnAtUs = this.#servedUs + this.#waitingUs;
       this.#arrivals.add(this.queue.push(share, { write, sinceMs, turnAtUs, resolve, reject }));

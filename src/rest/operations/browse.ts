@@ -88,7 +88,7 @@ async function listedRevision(
   cursor: Cursor | undefined,
   { services, call }: ServiceAccess,
 ): Promise<number> {
-  await services.history.catchUp();
+  await services.history.catchUp(call);
   return cursor?.revision ?? (Number(await revisionOf(query, call, services)) || services.store.revision);
 }
 
@@ -113,7 +113,7 @@ export async function sidesOf(
   to = "now",
 ): Promise<Sides> {
   if (from === undefined) throw new Problem("bad-parameter", 'The parameter "from" is required.');
-  await access.services.history.catchUp();
+  await access.services.history.catchUp(access.call);
   const context = { ...access, nowMs: Date.now() };
   const [before, after] = [await sideOf(context, prefix, from), await sideOf(context, prefix, to)];
   if (before instanceof Problem) throw before;

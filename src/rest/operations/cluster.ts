@@ -177,6 +177,7 @@ export const clusterOperations: readonly Operation[] = [
       const linearizable = request.query.serializable !== true;
       const { members } = await services.cluster.memberList(
         create(MemberListRequestSchema, { linearizable }),
+        request.call(),
       );
       return membersAnswer(services, members);
     },
@@ -217,6 +218,7 @@ export const clusterOperations: readonly Operation[] = [
       if (request.query.dryRun === true) return previewed(services, { kind: "add", learner, peerUrls });
       const added = await services.cluster.memberAdd(
         create(MemberAddRequestSchema, { peerURLs: peerUrls, isLearner: learner }),
+        request.call(),
       );
       const { leader } = await services.maintenance.status();
       return json(201, {
@@ -254,6 +256,7 @@ export const clusterOperations: readonly Operation[] = [
       if (request.query.dryRun === true) return previewed(services, { kind: "update", id: ID, peerUrls });
       const updated = await services.cluster.memberUpdate(
         create(MemberUpdateRequestSchema, { ID, peerURLs: peerUrls }),
+        request.call(),
       );
       return membersAnswer(services, updated.members);
     },
@@ -278,7 +281,10 @@ export const clusterOperations: readonly Operation[] = [
     async handle(request, services) {
       const ID = memberIdOf(services, request.path.id);
       if (request.query.dryRun === true) return previewed(services, { kind: "remove", id: ID });
-      const removed = await services.cluster.memberRemove(create(MemberRemoveRequestSchema, { ID }));
+      const removed = await services.cluster.memberRemove(
+        create(MemberRemoveRequestSchema, { ID }),
+        request.call(),
+      );
       return membersAnswer(services, removed.members);
     },
   }),
@@ -294,7 +300,10 @@ export const clusterOperations: readonly Operation[] = [
     async handle(request, services) {
       const ID = memberIdOf(services, request.path.id);
       if (request.query.dryRun === true) return previewed(services, { kind: "promote", id: ID });
-      const promoted = await services.cluster.memberPromote(create(MemberPromoteRequestSchema, { ID }));
+      const promoted = await services.cluster.memberPromote(
+        create(MemberPromoteRequestSchema, { ID }),
+        request.call(),
+      );
       return membersAnswer(services, promoted.members);
     },
   }),

@@ -148,7 +148,7 @@ async function runImport(
   } = query;
   const prefix = either(query, "prefix") ?? emptyBytes;
   const file = await readFile(request.pieces());
-  await access.services.history.catchUp();
+  await access.services.history.catchUp(access.call);
   const name = Buffer.from(query.name ?? emptyBytes).toString();
   const {
     plan,
@@ -297,7 +297,7 @@ export const importExportOperations: readonly Operation[] = [
         throw new Problem("bad-parameter", "Specify either search or from/to, not both.");
       const prefix = either(query, "prefix") ?? emptyBytes;
       if (search !== undefined) services.browser.admitScan(prefix, call);
-      await services.history.catchUp();
+      await services.history.catchUp(call);
       const name = query.revision === undefined ? query.time?.trim() : undefined;
       const moment = services.moments
         .list(call)

@@ -56,8 +56,9 @@ export const listLocks = operation({
   examples: [{ summary: "List all locks", target: "/locks" }],
   async handle(request, { browser, history }) {
     const { limit = 100, cursor = emptyBytes } = request.query;
-    await history.catchUp();
-    const { queues, next } = await browser.locks.page(toBinaryString(cursor), limit, request.call());
+    const call = request.call();
+    await history.catchUp(call);
+    const { queues, next } = await browser.locks.page(toBinaryString(cursor), limit, call);
     return json(200, {
       locks: queues.map(({ name, isElection, length, contenders }) => ({
         ...byteField("name", fromBinaryString(name)),

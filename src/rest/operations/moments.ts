@@ -119,7 +119,7 @@ export const momentOperations: readonly Operation[] = [
     examples: [{ summary: "List all moments", target: "/moments" }],
     async handle(request, { moments, history }) {
       const call = request.call();
-      await history.catchUp();
+      await history.catchUp(call);
       return json(200, {
         moments: moments.list(call).map(momentJson),
         keptBytesMax: String(moments.bytesMax),
@@ -154,7 +154,7 @@ export const momentOperations: readonly Operation[] = [
     async handle(request, { moments, history }) {
       const { cursor, limit = 100, keysOnly = false } = request.query;
       const call = request.call();
-      await history.catchUp();
+      await history.catchUp(call);
       const moment = moments.get(request.path.name, call);
       const [single, prefix] = [either(request.query, "key"), either(request.query, "prefix")];
       if (single !== undefined && (prefix ?? cursor) !== undefined)

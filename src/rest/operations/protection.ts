@@ -54,7 +54,7 @@ export const protectionOperations: readonly Operation[] = [
     examples: [{ summary: "List all protected prefixes", target: "/protected" }],
     async handle(request, { protection, history, space }) {
       const call = request.call();
-      await history.catchUp();
+      await history.catchUp(call);
       const prefixes = protection.list(call).map((prefix) => ({
         ...byteField("prefix", fromBinaryString(prefix)),
         confirm: confirmationOf([prefix]),

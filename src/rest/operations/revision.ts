@@ -28,8 +28,9 @@ export const getRevision = operation({
   problems: ["bad-parameter", "compacted", "conflict", "corrupt"],
   examples: [{ summary: "Get the current revision", target: "/revision?at=now" }],
   async handle(request, services) {
-    await services.history.catchUp();
-    const context = { services, call: request.call(), nowMs: Date.now() };
+    const call = request.call();
+    await services.history.catchUp(call);
+    const context = { services, call, nowMs: Date.now() };
     const point = await resolvePoint(context, request.query.at ?? "now");
     if (point instanceof Problem) throw point;
     return json(200, {

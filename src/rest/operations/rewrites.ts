@@ -167,7 +167,7 @@ function copyOperation(verb: "copy" | "rename", summary: string, description: st
         overwrite: body.overwrite === true,
       };
       return plans.pass(async () => {
-        await services.history.catchUp();
+        await services.history.catchUp(access.call);
         const plan = await planCopy(access, selection, options);
         if (plan instanceof Problem) throw plan;
         return apply(access, selection.prefix, plan, body.dryRun);

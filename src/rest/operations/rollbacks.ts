@@ -112,7 +112,7 @@ export const rollbackOperations: readonly Operation[] = [
     examples: [{ summary: "List all pending rollbacks", target: "/rollbacks", after: ["putWithRollback"] }],
     async handle(request, { rollbacks, history }) {
       const call = request.call();
-      await history.catchUp();
+      await history.catchUp(call);
       return json(200, {
         rollbacks: rollbacks.list(call).map(({ key, revision, previousRevision, untilMs, leftMs }) => ({
           ...byteField("key", fromBinaryString(key)),

@@ -16,6 +16,7 @@ import { isProviderToken } from "./oidc/token-text";
 import type { Issuers } from "./oidc/issuers";
 import { LoginThrottle } from "./login-throttle";
 import { systemClock } from "../../base/system";
+import { waitIn } from "../../base/trace";
 import { loginDigest, StoredTokens } from "./stored-tokens";
 import type { ReloadedSecret } from "./reloaded-secret";
 import { SimpleTokens } from "./tokens";
@@ -190,17 +191,17 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
   async logIn(
     name: string,
     password: string,
-    call: Pick<Call, "canceled" | "remote">,
+    call: Pick<Call, "canceled" | "remote" | "trace">,
   ): Promise<{ token: string; revision: number }> {
     const member = this.#member;
     const { remote } = call;
-    await member.linearizable();
+    await waitIn("consensus", call, member.linearizable());
     for (;;) {
       const { auth } = member.state;
       const { revision } = auth;
       await this.checkPassword(name, password, remote, "Auth/Authenticate");
       if (call.canceled) throw refuse("canceled");
-      const login = await this.#issue(name);
+      const login = await waitIn("consensus", call, this.#issue(name));
       // Retry if users or roles changed during the check, because the password may no longer be valid.
       if (member.state.auth.revision === revision) return login;
     }

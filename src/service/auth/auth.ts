@@ -3,6 +3,7 @@ import { create, type DescMessage } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { type RefusalName, refuse } from "../../base/errors";
 import { usersLevel } from "../../base/feature-level";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import * as rpc from "../../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../../proto/gen/keelson/command_pb";
@@ -22,7 +23,7 @@ export class AuthService {
 
   /** As in etcd 3.7, this needs no login, but an invalid token is refused. */
   async authStatus(_request: unknown, call: Call): Promise<rpc.AuthStatusResponse> {
-    await this.member.linearizable();
+    await waitIn("consensus", call, this.member.linearizable());
     const { enabled, revision } = this.member.state.auth;
     if (enabled && call.caller.hasBadToken === true) throw refuse("invalidAuthToken");
     return create(rpc.AuthStatusResponseSchema, { header: this.#header(), enabled, authRevision: revision });
@@ -147,7 +148,7 @@ export class AuthService {
    * true.
    */
   async #newest(call: Call, isOwn: (caller: Call["caller"]) => boolean = () => false) {
-    await this.member.linearizable();
+    await waitIn("consensus", call, this.member.linearizable());
     const { caller } = call;
     if (caller.hasBadToken === true || !isOwn(caller)) checkRoot(this.member, call);
     return this.member.state.auth;

@@ -4,6 +4,7 @@ import type { Call } from "../../api/call";
 import { toBinaryString } from "../../base/bytes";
 import { GrpcCode, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { storedClockJumps, uncertainRevisions, uncertaintyText } from "../../state/history/clock-jumps";
@@ -42,7 +43,7 @@ export class HistoryService {
     serializable: boolean,
     call: Call,
   ): Promise<KeyHistory> {
-    if (!serializable) await this.member.linearizable();
+    if (!serializable) await waitIn("consensus", call, this.member.linearizable());
     checkRead(this.member, call, key);
     this.member.quotas.admitRead(call, key);
     this.member.health.consistency.requireReadable();
@@ -74,8 +75,8 @@ export class HistoryService {
   }
 
   /** Resolves when this member has applied every write that was acknowledged before this call. */
-  catchUp(): Promise<void> {
-    return this.member.linearizable();
+  catchUp(call: Pick<Call, "trace">): Promise<void> {
+    return waitIn("consensus", call, this.member.linearizable());
   }
 
   /**

@@ -3,6 +3,7 @@ import type { MemberWith } from "../../member/member";
 import type { SlowApplyFields } from "../../member/slow-apply";
 import { refuse, StoreError } from "../../base/errors";
 import type { Revision } from "../../base/ids";
+import { waitIn } from "../../base/trace";
 import type {
   CompactionRequest,
   CompactionResponse,
@@ -137,6 +138,7 @@ export class KvService {
    * `turnBytesMax` again.
    */
   async #turn(call: Call): Promise<void> {
+    call.trace?.enter("queue");
     await this.#nextTurn;
     checkWanted(this.#member, call);
   }
@@ -146,16 +148,16 @@ export class KvService {
    */
   #rangeAtOnce(request: RangeRequest, { trace }: Call): RangeAnswer | undefined {
     this.#member.health.consistency.requireReadable();
-    const beganAtMs = this.#meter.begins(request);
+    const beganAtMs = this.#meter.begins(request, trace);
     try {
       const answer = this.#readAtOnce(request);
       // Too large: `#largeRanges` will read the range and record its duration.
       if (answer === undefined) return undefined;
-      const tookMs = this.#meter.ended(request, beganAtMs, answer);
+      const tookMs = this.#meter.ended(request, trace, beganAtMs, answer);
       trace?.worked(beganAtMs, tookMs, answer.records.length);
       return answer;
     } catch (error) {
-      if (error instanceof StoreError) this.#meter.ended(request, beganAtMs, error);
+      if (error instanceof StoreError) this.#meter.ended(request, trace, beganAtMs, error);
       throw error;
     }
   }
@@ -386,7 +388,8 @@ export class KvService {
 
   async compact(request: CompactionRequest, call: Call): Promise<CompactionResponse> {
     const result = await this.#member.write({ case: "compaction", value: request }, "compaction", call);
-    if (request.physical) await this.#member.storage.housekeeping.compaction.finished();
+    if (request.physical)
+      await waitIn("execute", call, this.#member.storage.housekeeping.compaction.finished());
     return {
       $typeName: "etcdserverpb.CompactionResponse",
       header: this.#member.headers.message(result.revision),

@@ -84,10 +84,10 @@ export class LargeRanges {
     const waited = (durationMs: number): void => void (beganAtMs += durationMs);
     try {
       const { message, found } = await this.#read(request, call, freeSlot, waited);
-      this.meter.ended(request, beganAtMs, found);
+      this.meter.ended(request, call.trace, beganAtMs, found);
       return message;
     } catch (error) {
-      if (error instanceof StoreError) this.meter.ended(request, beganAtMs, error);
+      if (error instanceof StoreError) this.meter.ended(request, call.trace, beganAtMs, error);
       throw error;
     }
   }

@@ -1,3 +1,4 @@
+import { type Trace, traceIdField } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { type SlowApplyFields, slowRange } from "../../member/slow-apply";
 import type { RangeRequest } from "../../proto/gen/etcd/rpc_pb";
@@ -14,7 +15,8 @@ export interface Found {
 
 /**
  * Records Range durations in the metrics, and logs slow Ranges. Reading the clock costs as much as reading a key, so
- * only every 64th single-key read is timed. The other single-key reads report the last measured duration.
+ * only every 64th single-key read is timed, and those that are sampled for distributed tracing. The other single-key
+ * reads report the last measured duration.
  */
 export class RangeMeter {
   #keys = 0;
@@ -26,8 +28,9 @@ export class RangeMeter {
   ) {}
 
   /** Returns the start time, which {@link ended} needs. Undefined for a read that is not timed. */
-  begins({ rangeEnd }: RangeRequest): number | undefined {
-    if (rangeEnd.length === 0 && (++this.#keys & (timedEvery - 1)) !== 0) return undefined;
+  begins({ rangeEnd }: RangeRequest, trace: Trace | undefined): number | undefined {
+    const isEstimated = rangeEnd.length === 0 && (++this.#keys & (timedEvery - 1)) !== 0;
+    if (isEstimated && trace?.sample === undefined) return undefined;
     return this.member.monotonicMs();
   }
 
@@ -35,14 +38,19 @@ export class RangeMeter {
    * Records a finished range in the metrics, logs it if it was slow, and returns its duration in
    * milliseconds.
    */
-  ended(request: RangeRequest, beganAtMs: number | undefined, outcome: RangeAnswer | Found | Error): number {
+  ended(
+    request: RangeRequest,
+    trace: Trace | undefined,
+    beganAtMs: number | undefined,
+    outcome: RangeAnswer | Found | Error,
+  ): number {
     const tookMs = beganAtMs === undefined ? this.#keyMs : this.member.monotonicMs() - beganAtMs;
     if (request.rangeEnd.length === 0) this.#keyMs = tookMs;
     const { observer, warningApplyMs } = this.member.options;
     observer?.ranged(tookMs, !(outcome instanceof Error));
     if (beganAtMs === undefined || tookMs < warningApplyMs) return tookMs;
     const found = "records" in outcome ? sumOf(outcome.records) : outcome;
-    this.slow(slowRange(request, tookMs, warningApplyMs, found));
+    this.slow({ ...slowRange(request, tookMs, warningApplyMs, found), ...traceIdField(trace) });
     return tookMs;
   }
 }

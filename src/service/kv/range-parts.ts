@@ -1,6 +1,7 @@
 /** Sends one large RangeResponse in parts. Each part is read from the database only after the previous one is sent. */
 import type { Call, PartSender } from "../../api/call";
 import { refuse } from "../../base/errors";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { RangeRequest } from "../../proto/gen/etcd/rpc_pb";
@@ -59,7 +60,7 @@ export async function sendInParts(range: MeasuredRange): Promise<RangeOutcome> {
     const received = sender.sendPart(part);
     try {
       // After the last row, the read no longer delays compaction.
-      await (isRead ? received : pace.waitForClient(received, checkDelay));
+      await (isRead ? waitIn("respond", call, received) : pace.waitForClient(call, received, checkDelay));
     } finally {
       waited(member.monotonicMs() - sentAtMs);
     }

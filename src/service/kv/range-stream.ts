@@ -80,7 +80,7 @@ export class RangeStreams {
       const { encoded, done, more, count } = await this.#read(sliced, keysMax, 2 * partBytes, call);
       checkStillReadable(this.#member, call, request);
       if (encoded.length > 0) {
-        if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, sliced);
+        if (held !== undefined && !stream.send(part([held]))) await this.#drained(stream, sliced, call);
         held = encoded;
         if (call.trace !== undefined) call.trace.streamedBytes += held.length;
         if (held.length < partBytes / 2) keysMax = Math.min(keysMax * 2, partKeysMax);
@@ -106,9 +106,9 @@ export class RangeStreams {
    * Waits until the client can receive more. Throws if revision `at` has been compacted, and either its space is needed
    * or the client is stalled. A stalled client also loses its slot if other streams wait for one.
    */
-  #drained(stream: Stream, { at }: SlicedRange): Promise<void> {
+  #drained(stream: Stream, { at }: SlicedRange, call: Call): Promise<void> {
     const { state, space } = this.#member;
-    return this.#pace.waitForClient(stream.drained(), (isStalled) => {
+    return this.#pace.waitForClient(call, stream.drained(), (isStalled) => {
       if (state.compactedRevision > at && (isStalled || space.held.isUrgent || !space.hasSpareBytes()))
         throw refuse("compacted");
       if (isStalled && this.#open.waiting > 0) throw refuse("overloaded");

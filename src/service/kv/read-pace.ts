@@ -2,6 +2,7 @@
 import type { Call } from "../../api/call";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 
 /** A client is considered stalled if sending one part of the response takes longer than this. */
@@ -42,8 +43,12 @@ export class ReadPace {
   }
 
   /** Waits for `received`. Calls `check` immediately and then once a second, and rejects if it throws. */
-  async waitForClient(received: Promise<void>, check: (isStalled: boolean) => void): Promise<void> {
-    const isReceived = received.then(() => true);
+  async waitForClient(
+    call: Call,
+    received: Promise<void>,
+    check: (isStalled: boolean) => void,
+  ): Promise<void> {
+    const isReceived = waitIn("respond", call, received).then(() => true);
     for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {
       check(waitedMs > stalledMs);
       if (await Promise.race([isReceived, this.member.pause(checkIntervalMs).then(() => false)])) return;

@@ -18,7 +18,7 @@ export class TracedReadIndex {
    * this time in the trace by calling {@link passed}.
    */
   wait({ trace }: Call): Promise<number> {
-    if (trace !== undefined) trace.askedAtMs = trace.startedAtMs;
+    trace?.enter("consensus");
     const round = this.member.linearizable();
     if (round !== this.#round || this.#timed === undefined) {
       this.#round = round;
@@ -28,7 +28,7 @@ export class TracedReadIndex {
   }
 
   passed({ trace }: Call, atMs: number): void {
-    if (trace !== undefined) trace.agreedAtMs = atMs;
+    trace?.enter("queue", atMs);
   }
 }
 

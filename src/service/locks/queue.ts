@@ -7,6 +7,7 @@ import { create } from "@bufbuild/protobuf";
 import { emptyBytes, prefixRangeEnd } from "../../base/bytes";
 import { GrpcCode, QuotaError, type RefusalName, refuse, StoreError, succeeds } from "../../base/errors";
 import { hexId, type LeaseId } from "../../base/ids";
+import { waitIn } from "../../base/trace";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
   Compare_CompareResult,
@@ -227,7 +228,8 @@ export async function waitForTurn(
     const older = await range(kv, olderRequest, call);
     const predecessor = older.kvs[0];
     if (predecessor === undefined) break;
-    if (!(await waitUntilGone(watch, predecessor.key, place.key, older.header!.revision, lifeline))) break;
+    const gone = waitUntilGone(watch, predecessor.key, place.key, older.header!.revision, lifeline);
+    if (!(await waitIn("queue", call, gone))) break;
   }
   lifeline.check();
   const own = await range(kv, keyRequest(place.key), call);

@@ -5,6 +5,8 @@
 import { create } from "@bufbuild/protobuf";
 import { refuse } from "../../base/errors";
 import { checkedPeerUrls } from "../../base/net/peer-url";
+import { waitIn } from "../../base/trace";
+import type { Call } from "../../api/call";
 import type { MemberWith } from "../../member/member";
 import {
   type MemberAddRequest,
@@ -32,8 +34,8 @@ export class ClusterService {
   }
 
   /** Returns the members, sorted by id. */
-  async memberList(request: MemberListRequest): Promise<MemberListResponse> {
-    if (request.linearizable) await this.member.linearizable();
+  async memberList(request: MemberListRequest, call?: Call): Promise<MemberListResponse> {
+    if (request.linearizable) await waitIn("consensus", call, this.member.linearizable());
     return create(MemberListResponseSchema, {
       header: this.#header(),
       members: this.member.state.cluster.members(),
@@ -41,9 +43,13 @@ export class ClusterService {
   }
 
   /** Adds a member. Its name and client URLs are empty until it has started. */
-  async memberAdd({ peerURLs, isLearner }: MemberAddRequest): Promise<MemberAddResponse> {
+  async memberAdd({ peerURLs, isLearner }: MemberAddRequest, call?: Call): Promise<MemberAddResponse> {
     const peerUrls = checkedPeerUrls(peerURLs);
-    const { id, members } = await this.member.membership.add({ peerUrls, isLearner });
+    const { id, members } = await waitIn(
+      "consensus",
+      call,
+      this.member.membership.add({ peerUrls, isLearner }),
+    );
     return create(MemberAddResponseSchema, {
       header: this.#header(),
       member: { ID: id, peerURLs: peerUrls, isLearner },
@@ -51,19 +57,23 @@ export class ClusterService {
     });
   }
 
-  async memberPromote({ ID }: MemberPromoteRequest): Promise<MemberPromoteResponse> {
-    const members = await this.member.membership.promote(ID);
+  async memberPromote({ ID }: MemberPromoteRequest, call?: Call): Promise<MemberPromoteResponse> {
+    const members = await waitIn("consensus", call, this.member.membership.promote(ID));
     return create(MemberPromoteResponseSchema, { header: this.#header(), members: [...members] });
   }
 
-  async memberRemove({ ID }: MemberRemoveRequest): Promise<MemberRemoveResponse> {
-    const members = await this.member.membership.remove(ID);
+  async memberRemove({ ID }: MemberRemoveRequest, call?: Call): Promise<MemberRemoveResponse> {
+    const members = await waitIn("consensus", call, this.member.membership.remove(ID));
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }
 
   /** Changes the peer URLs of a member. Refuses invalid URLs, unlike etcd, which stores them and fails later. */
-  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest): Promise<MemberUpdateResponse> {
-    const members = await this.member.updateMember(ID, this.#urlsFor(ID, peerURLs));
+  async memberUpdate({ ID, peerURLs }: MemberUpdateRequest, call?: Call): Promise<MemberUpdateResponse> {
+    const members = await waitIn(
+      "consensus",
+      call,
+      this.member.updateMember(ID, this.#urlsFor(ID, peerURLs)),
+    );
     return create(MemberUpdateResponseSchema, { header: this.#header(), members: [...members] });
   }
 

@@ -5,6 +5,7 @@ import { fromBinaryString } from "../../base/bytes";
 import { refuse, succeeds } from "../../base/errors";
 import { leaseConditionsLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import {
   type LeaseGrantRequest,
@@ -116,15 +117,19 @@ export class LeaseService {
     stream: ServerStream<typeof LeaseKeepAliveRequestSchema, typeof LeaseKeepAliveResponseSchema>,
     call: Call,
   ): Promise<void> {
-    for await (const { ID } of stream.requests) {
+    for await (const request of stream.requests) {
+      const { ID } = request;
+      const sampled = call.trace?.sampleMessage?.(request);
       if (this.member.stopping) throw refuse("stopped");
       checkLease(this.member, call, ID, "write");
       // The lease would still expire on the source.
       if (this.member.state.standby.active) throw refuse("standby");
       const header = this.member.headers.field(this.member.state.revision);
       const renewed = this.member.renewals.renew(ID);
-      const ttlSeconds = typeof renewed === "number" ? renewed : await renewed;
+      const ttlSeconds =
+        typeof renewed === "number" ? renewed : await waitIn("consensus", sampled ?? call, renewed);
       this.renewed++;
+      sampled?.end();
       if (call.canceled) return;
       if (!stream.send(encodeKeepAlive(header, ID, ttlSeconds))) await stream.drained();
     }
@@ -166,7 +171,7 @@ export class LeaseService {
   async describe(id: bigint, keysMax: number, call: Call): Promise<DescribedLease | undefined> {
     const { state, quotas } = this.member;
     quotas.admitRead(call);
-    const left = await this.member.renewals.timeToLive(id);
+    const left = await waitIn("consensus", call, this.member.renewals.timeToLive(id));
     if (left === undefined || state.leases.info(id) === undefined) return undefined;
     if (keysMax > 0) checkLease(this.member, call, id, "read");
     const all = keysMax > 0 ? state.leases.keysOf(id, keysMax + 1) : [];

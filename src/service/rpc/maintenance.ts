@@ -37,6 +37,7 @@ import type { HashAnswer } from "../../state/mvcc/hash-kv";
 import type { PinnedSnapshot } from "../../storage/ports";
 import type { Call, ServerStream } from "../../api/call";
 import { etcdClusterVersion, etcdLevel } from "../../base/version";
+import { waitIn } from "../../base/trace";
 import { noteDownload } from "../status/last-backup";
 import { Gate } from "../../api/gate";
 import { checkRoot } from "../auth/permissions";
@@ -81,7 +82,7 @@ export class MaintenanceService {
   async alarm(request: AlarmRequest, call: Call): Promise<AlarmResponse> {
     if (request.action === AlarmRequest_AlarmAction.GET) {
       // Reads the alarms without a log entry, because the log may have no space left for one.
-      await this.member.linearizable();
+      await waitIn("consensus", call, this.member.linearizable());
       const wanted = ({ alarm }: AlarmMember): boolean =>
         request.alarm === AlarmType.NONE || alarm === request.alarm;
       return create(AlarmResponseSchema, {
@@ -244,7 +245,7 @@ export class MaintenanceService {
           const blob = piece.subarray(at, at + blobBytes);
           offset += blob.length;
           if (!this.#send(stream, blob, databaseBytes - offset)) {
-            await Promise.race([stream.drained(), stalled]);
+            await waitIn("respond", call, Promise.race([stream.drained(), stalled]));
           }
         }
       }

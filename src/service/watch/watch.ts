@@ -1,7 +1,13 @@
 /** The Watch service (E11). It connects each client's gRPC stream to its own `WatchStream` in the watch hub. */
 import { clientOf } from "../../base/byte-budget";
 import { GrpcCode, grpcCodeNames, type QuotaError, refuse, StoreError } from "../../base/errors";
-import type { WatchRequest, WatchRequestSchema, WatchResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { SampledMessage } from "../../base/trace";
+import type {
+  WatchCreateRequest,
+  WatchRequest,
+  WatchRequestSchema,
+  WatchResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
 import type { Call, ServerStream } from "../../api/call";
 import { type Caller, nobody } from "../../api/caller";
 import type { WatchStream } from "../../watch/stream";
@@ -127,19 +133,32 @@ export class WatchService {
 
   async #read(stream: ClientStream, watching: WatchStream, open: OpenStream): Promise<void> {
     this.#identify(watching, open);
+    const sampled = new Map<WatchRequest["requestUnion"], SampledMessage>();
     const order = new RequestOrder({
       backend: this.backend,
       watching,
       isOverQuota: ({ key }) => this.backend.quotas?.isWatchLimited(open.call, key) === true,
       reserveCatchUp: (request) => this.backend.reserveCatchUp?.(request, open.call),
       handle: (request) => {
-        this.#handle(request, watching, open);
+        const message = sampled.get(request);
+        sampled.delete(request);
+        message?.trace.enter("execute");
+        const refusal = this.#handle(request, watching, open);
+        message?.end(refusal);
         finishIfIdle(watching, open);
       },
       fail: open.fail,
     });
     for await (const { requestUnion } of stream.requests) {
       if (watching.closed) return;
+      const message =
+        requestUnion.case === "createRequest"
+          ? open.call.trace?.sampleMessage?.(requestUnion.value)
+          : undefined;
+      if (message !== undefined) {
+        message.trace.enter("queue");
+        sampled.set(requestUnion, message);
+      }
       order.add(requestUnion);
       while (order.backpressure !== undefined) await order.backpressure;
       // Reads no further requests until the client has read its responses, so that these do not pile up.
@@ -149,37 +168,42 @@ export class WatchService {
     finishIfIdle(watching, open);
   }
 
-  #handle(requestUnion: WatchRequest["requestUnion"], watching: WatchStream, open: OpenStream): void {
+  /** Returns the error with which a create request was refused, if any. */
+  #handle(
+    requestUnion: WatchRequest["requestUnion"],
+    watching: WatchStream,
+    open: OpenStream,
+  ): StoreError | undefined {
+    if (requestUnion.case === "createRequest") return this.#create(requestUnion.value, watching, open);
+    if (requestUnion.case === "cancelRequest") watching.cancel(requestUnion.value.watchId);
+    else if (requestUnion.case === "progressRequest") watching.requestProgress();
+    // An unknown kind of request, from a newer client, is ignored, as in etcd.
+    return undefined;
+  }
+
+  #create(request: WatchCreateRequest, watching: WatchStream, open: OpenStream): StoreError | undefined {
     const { call } = open;
-    switch (requestUnion.case) {
-      case "createRequest": {
-        if (open.login?.hasExpired === true && this.backend.requiresLogin === true)
-          return endStream(watching, open, open.login);
-        const request = requestUnion.value;
-        const refusal = request.startRevision < 0n ? undefined : this.backend.refusal?.(request, call);
-        if (refusal !== undefined) return watching.reject(reasonOf(refusal));
-        const excess =
-          request.startRevision < 0n ? undefined : this.backend.quotas?.refusalOfWatch(call, request.key);
-        if (excess !== undefined) {
-          open.overQuota?.(excess);
-          return rejectOverLimit(watching, open, excess);
-        }
-        watching.client ||= clientOf(call.caller.user, call.remote);
-        if (!this.backend.hub.hasCapacity(watching, request))
-          return rejectOverLimit(watching, open, refuse("tooManyWatchers"));
-        open.caller = this.#identify(watching, open);
-        watching.owner = { caller: open.caller, remote: call.remote };
-        this.#open.set(watching, open);
-        return watching.create(request);
-      }
-      case "cancelRequest":
-        return watching.cancel(requestUnion.value.watchId);
-      case "progressRequest":
-        return watching.requestProgress();
-      default:
-        // An unknown kind of request, from a newer client. It is ignored, as in etcd.
-        return;
+    if (open.login?.hasExpired === true && this.backend.requiresLogin === true)
+      return endStream(watching, open, open.login);
+    const refusal = request.startRevision < 0n ? undefined : this.backend.refusal?.(request, call);
+    if (refusal !== undefined) {
+      watching.reject(reasonOf(refusal));
+      return refusal;
     }
+    const excess =
+      request.startRevision < 0n ? undefined : this.backend.quotas?.refusalOfWatch(call, request.key);
+    if (excess !== undefined) {
+      open.overQuota?.(excess);
+      return rejectOverLimit(watching, open, excess);
+    }
+    watching.client ||= clientOf(call.caller.user, call.remote);
+    if (!this.backend.hub.hasCapacity(watching, request))
+      return rejectOverLimit(watching, open, refuse("tooManyWatchers"));
+    open.caller = this.#identify(watching, open);
+    watching.owner = { caller: open.caller, remote: call.remote };
+    this.#open.set(watching, open);
+    watching.create(request);
+    return undefined;
   }
 }
 
@@ -203,16 +227,23 @@ function failIfUnnoticed({ call, fail }: OpenStream, error: StoreError): void {
   if (call.userAgent?.includes("grpc-python") === true) fail(error);
 }
 
-function rejectOverLimit(watching: WatchStream, open: OpenStream, error: StoreError): void {
+function rejectOverLimit(watching: WatchStream, open: OpenStream, error: StoreError): StoreError {
   watching.reject(reasonOf(error));
   failIfUnnoticed(open, error);
+  return error;
 }
 
 /** etcd's clients treat a canceled watch as final. After the status Unavailable, they log in and resume. */
-function endStream(watching: WatchStream, open: OpenStream, { authRevision, hasExpired }: Caller): void {
+function endStream(
+  watching: WatchStream,
+  open: OpenStream,
+  { authRevision, hasExpired }: Caller,
+): StoreError {
   const ended = hasExpired === true ? "tokenExpired" : "invalidAuthToken";
-  open.fail(refuse(authRevision === undefined ? "authJustEnabled" : ended));
+  const error = refuse(authRevision === undefined ? "authJustEnabled" : ended);
+  open.fail(error);
   watching.close();
+  return error;
 }
 
 /**

@@ -39,7 +39,7 @@ export async function openPoint(context: Context, wanted: WantedPoint): Promise<
     throw futureProblem(context, point.timeMs);
   if (point.kind === "now" || (wanted.destination ?? wanted.series) !== undefined)
     return openArchived(context, wanted, point);
-  await services.history.catchUp();
+  await services.history.catchUp(context.call);
   const resolved = await resolvePoint(context, wanted.at);
   if (resolved instanceof Problem) {
     if (point.kind !== "time") throw resolved;

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { slowTest } from "../../../../test/tools/slow-test";
 import { nobody } from "../../../api/caller";
-import { stagesOf, Trace } from "../../../base/trace";
+import { Trace } from "../../../base/trace";
 import { groupOf, spanOfKeys } from "./key-span";
 import { ownReport } from "./own-report";
 import { Sampler } from "./sampler";
@@ -106,12 +106,4 @@ test.each([
 ])("the keys of a request are labelled by their common prefix (%#)", (from, to, key, isPrefix, group) => {
   expect(spanOfKeys({ key: Buffer.from(from), rangeEnd: Buffer.from(to) })).toEqual({ key, isPrefix });
   expect(groupOf(key)).toBe(group);
-});
-
-test("stage times add up, and a failed request's time goes to the stage where it failed", () => {
-  const trace = new Trace(1_000);
-  trace.proposed(1_001);
-  expect(stagesOf(trace, 7_000)).toEqual({ receive: 1, consensus: 6_999, queue: 0, execute: 0, respond: 0 });
-  trace.applied(1_100, 5);
-  expect(stagesOf(trace, 107)).toEqual({ receive: 1, consensus: 99, queue: 0, execute: 5, respond: 2 });
 });

@@ -4,7 +4,6 @@
  */
 import type { TracedCall } from "../../../api/call";
 import type { Clock } from "../../../base/ports";
-import { stagesOf } from "../../../base/trace";
 import { spanOfKeys } from "./key-span";
 import { Outcomes } from "./outcomes";
 import { Periods } from "./periods";
@@ -136,7 +135,7 @@ export class Sampler {
       member: this.options.member,
       atMs: Math.round(this.options.clock.wallMs() - durationMs),
       durationMs,
-      stagesMs: stagesOf(trace, durationMs),
+      stagesMs: trace.stages(durationMs),
       found: trace.found,
       requestBytes: sizes.requestBytes,
       responseBytes: sizes.answerBytes + trace.streamedBytes,
