@@ -103,6 +103,7 @@ const subjectTests = {
   "Health, status": "rest/status",
   Doctor: "rest/diagnosis",
   "Cluster label": "console/label",
+  "Distributed tracing": "compat/tracing",
   Jobs: "console/job-browser",
   "Deployment files": "deploy/compose/compose.system",
   "Kinds of stored data": "compat/upgrade-all-features",

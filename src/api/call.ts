@@ -2,7 +2,7 @@
  * The interface between the APIs and the services. A service method gets the request and a `Call`, which says
  * who the caller is and whether the request was canceled. Nothing here depends on HTTP.
  */
-import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
+import { type DescMessage, fromBinary, type Message, type MessageShape } from "@bufbuild/protobuf";
 import { concatBytes } from "../base/bytes";
 import type { Idempotency } from "../base/domain/idempotency";
 import { EncodedMessage } from "../proto/encoded-message";
@@ -72,6 +72,21 @@ export interface PartSender {
 export interface TracedCall extends Pick<Call, "caller" | "userAgent"> {
   readonly remote: string;
   readonly trace: Trace;
+}
+
+/** The W3C Trace Context headers of a request. They are untrusted, and not validated yet. */
+export interface TraceHeaders {
+  readonly traceparent: string | undefined;
+  readonly tracestate: string | undefined;
+}
+
+/** The parts of an RPC that distributed tracing uses. They are read only while it is enabled. */
+export interface TracedRpc extends TracedCall {
+  readonly traceHeaders: TraceHeaders;
+  /** The request of a server-streaming call, once it has arrived. */
+  readonly onlyRequest?: Message | undefined;
+  /** This member's end of the connection. Undefined on a Unix socket, and after the connection has closed. */
+  readonly local: { readonly address: string; readonly port: number } | undefined;
 }
 
 export type UnaryHandler<Input extends DescMessage, Output extends DescMessage> = (

@@ -1,7 +1,8 @@
 /** What APIs report about their calls, for metrics and logs. */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import type { GrpcCode, StoreError } from "../base/errors";
-import type { Answer, TracedCall } from "./call";
+import type { Trace } from "../base/trace";
+import type { Answer, TracedCall, TracedRpc, TraceHeaders } from "./call";
 import type { Method } from "./methods";
 
 /** The properties of a unary call that has ended. */
@@ -40,6 +41,14 @@ export type HttpObserver = (
   failure?: HttpFailure,
 ) => void;
 
+/** Distributed tracing, as the REST API uses it. */
+export interface HttpTracer {
+  /** Sets `trace.sample` if the request is sampled. */
+  started(trace: Trace, headers: TraceHeaders): void;
+  /** Exports a sampled request. `route` is the path template of its operation, if it has one. */
+  answered(request: TracedCall, method: string, route: string | undefined, status: number): void;
+}
+
 /** An open gRPC connection. */
 export interface ConnectionFacts {
   readonly remote: string;
@@ -55,7 +64,7 @@ export interface ConnectionFacts {
 /** Receives the events of gRPC calls. These functions run for every call, so they must be fast. */
 export interface GrpcObserver {
   /** A call of a known method has started. */
-  started?(method: Method): void;
+  started?(method: Method, call?: TracedRpc): void;
   /**
    * The call has ended with this status. `durationMs` does not include the time that the
    * client took to read the response.
@@ -65,11 +74,11 @@ export interface GrpcObserver {
     code: GrpcCode,
     durationMs: number,
     unary?: HandledCall,
-    call?: TracedCall,
+    call?: TracedRpc,
     error?: StoreError,
   ): void;
   /** A complete message was received. `bytes` does not include the five-byte prefix. */
-  received?(method: Method, bytes: number, stream?: TracedCall): void;
+  received?(method: Method, bytes: number, stream?: TracedRpc): void;
   /** A message was passed to the connection. `bytes` does not include the five-byte prefix. */
   sent?(method: Method, bytes: number): void;
   /** For the metric `etcd_server_client_requests_total`. `clientApiVersion` is any text that the client sent. */

@@ -7,7 +7,7 @@ import { KV, Lease, Maintenance } from "../proto/gen/etcd/rpc_pb";
 import { Health } from "../proto/gen/grpc/health_pb";
 import type { Admission, ClientMetadata } from "./admission";
 import { isDenial } from "./audit";
-import type { Call } from "./call";
+import type { Call, TracedRpc, TraceHeaders } from "./call";
 import type { Caller, Credentials } from "./caller";
 import { Cancelable } from "./cancelable";
 import type { Deadlines } from "./deadlines";
@@ -56,7 +56,7 @@ export function unexpectedError(error: unknown, { permission }: Method): StoreEr
   );
 }
 
-export abstract class RpcCall<Core extends RpcCore> extends Cancelable implements Call {
+export abstract class RpcCall<Core extends RpcCore> extends Cancelable implements Call, TracedRpc {
   deadlineAtMs: number | undefined;
   readonly trace: Trace;
   /** Set once the status of the call is decided. Nothing is sent after that. */
@@ -83,6 +83,8 @@ export abstract class RpcCall<Core extends RpcCore> extends Cancelable implement
   }
 
   abstract get remote(): string;
+  abstract get local(): TracedRpc["local"];
+  abstract get traceHeaders(): TraceHeaders;
   protected abstract get client(): ClientMetadata & Credentials;
   /** Ends the call with an error status, unless it is over. */
   protected abstract fail(status: StoreError): void;

@@ -29,6 +29,7 @@ import { BadUsage, inPlace, isAbsent, parseSetting, type Setting, type Settings 
 import { managedDataDirectory, nameOfHost, noteIn, storedMember } from "./stored-member";
 import { readTls } from "./tls-settings";
 import { readStandbySettings } from "./standby-settings";
+import { readTracingSettings } from "./tracing-settings";
 
 /** Returns a warning when the flag has no effect. Throws when the setting asks for a missing feature. */
 function missingFeature(name: FlagName, setting: Setting): string[] {
@@ -70,7 +71,7 @@ function typedValues(settings: Settings, problems: BootstrapProblems, warnings: 
 
 /**
  * Builds the options. Adds warnings to `warnings`. Throws {@link BadUsage} for settings that cannot be used.
- * `environment` is used only to look up etcdctl's variables.
+ * `environment` is used only to look up the variables of etcdctl and OpenTelemetry.
  */
 export function buildOptions(
   given: Settings,
@@ -269,6 +270,7 @@ export function buildOptions(
     logOutputs: values["log-outputs"],
     logRotation: rotation(values, refuse),
     metrics: values.metrics,
+    tracing: readTracingSettings(values, environment, shown, warnings),
     effectiveFlags: effectiveFlags(settings, values, lists),
     settingOrigins: Object.fromEntries(Array.from(settings.byFlag, ([name, { shownAs }]) => [name, shownAs])),
   };

@@ -250,7 +250,6 @@ const durationFromZero = duration(0);
 const url = "http://localhost";
 const noDiscovery =
   "the discovery service is not supported; list the members in --initial-cluster, or use --join";
-const noTracing = "distributed tracing is not supported";
 const noPeerTimeouts = "peer connections are closed after one election timeout without traffic";
 
 const durationOrOff: FlagType<number | "off"> = {
@@ -270,7 +269,6 @@ const discoveryRefused = flagsIn("clustering", { kind: "refused", reason: noDisc
 const security = implemented("security");
 const monitoring = implemented("monitoring");
 const monitoringIgnored = ignored("monitoring");
-const tracingIgnored = flagsIn("monitoring", { kind: "ignored", reason: noTracing });
 
 const flags = {
   name: member(
@@ -849,14 +847,26 @@ const flags = {
     "log rotation settings: maxsize in megabytes, maxage in days and maxbackups; 0 means no limit for " +
       "maxage and maxbackups",
   ),
-  "enable-distributed-tracing": tracingIgnored(boolean, "false", "enable distributed tracing"),
-  "distributed-tracing-address": tracingIgnored(text, "localhost:4317", "address of the trace collector"),
-  "distributed-tracing-service-name": tracingIgnored(text, "etcd", "service name in traces"),
-  "distributed-tracing-instance-id": tracingIgnored(text, "", "instance ID in traces"),
-  "distributed-tracing-sampling-rate": tracingIgnored(
+  "enable-distributed-tracing": monitoring(boolean, "false", "export OpenTelemetry traces of requests"),
+  "distributed-tracing-address": monitoring(
+    { ...text, placeholder: "host:port", emptyIsAbsent: true },
+    "localhost:4317",
+    "address of the trace collector, which receives OTLP over gRPC without TLS",
+  ),
+  "distributed-tracing-service-name": monitoring(
+    { ...text, emptyIsAbsent: true },
+    "etcd",
+    "service.name in traces",
+  ),
+  "distributed-tracing-instance-id": monitoring(
+    text,
+    "",
+    "service.instance.id in traces; must be unique for each member",
+  ),
+  "distributed-tracing-sampling-rate": monitoring(
     count,
     "0",
-    "number of sampled traces per million requests",
+    "number of requests to trace per million, of those that carry no trace context",
   ),
 
   "backup-schedule": backups(

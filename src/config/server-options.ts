@@ -152,6 +152,14 @@ export interface EncryptionSettings extends MasterKeySources {
   readonly pollIntervalMs: number;
 }
 
+export interface TracingSettings {
+  /** The collector as an http or unix URL. */
+  readonly collectorUrl: string;
+  readonly samplesPerMillion: number;
+  /** The attributes that describe this process in every trace, such as `service.name`. */
+  readonly resource: Readonly<Record<string, string>>;
+}
+
 /** All settings of `keelson server`, with defaults filled in. */
 export interface ServerOptions {
   /** Undefined if no flag sets a backup schedule. The cluster then keeps its stored schedule. */
@@ -316,6 +324,8 @@ export interface ServerOptions {
   /** Only set when exactly one of {@link logOutputs} is a file. */
   readonly logRotation: LogRotation | undefined;
   readonly metrics: "basic" | "extensive";
+  /** Set if distributed tracing is enabled. */
+  readonly tracing?: TracingSettings | undefined;
 
   /** The configuration file, and the command line with which it is read. */
   readonly configFile?: { readonly path: string; readonly argv: readonly string[] };

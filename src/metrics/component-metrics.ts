@@ -135,6 +135,14 @@ export const componentMetrics = {
   keelson_scheduler_pause_ratio: gauge(
     "Ratio of pause time to work time that is imposed on heavy clients while the CPU is saturated.",
   ),
+
+  keelson_tracing_exported_spans_total: counter(
+    "Total number of spans that the trace collector has accepted.",
+  ),
+  keelson_tracing_dropped_spans_total: counter(
+    "Total number of spans that were dropped, by reason: rate_limit, queue_full, export_failed or rejected.",
+    "reason",
+  ),
 };
 
 type Declared = typeof componentMetrics;

@@ -54,6 +54,11 @@ const ownGroups: readonly Group[] = [
     /^keelson_(?:quota|scheduler)/,
     "The labels do not identify prefixes or users. Use `keelson quota list` to see individual quotas.",
   ],
+  [
+    "Tracing",
+    /^keelson_tracing_/,
+    "These metrics are exported only while [tracing](monitoring.md#traces) is enabled.",
+  ],
   ["Runtime", /^keelson_(?:build|event_loop|heap|log_lines)_/],
 ];
 

@@ -7,7 +7,7 @@ import type { Logger } from "../base/log";
 import { freezeMemberId, unfreezeAdvice } from "../base/domain/migration-freeze";
 import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
-import type { HttpObserver } from "../api/observer";
+import type { HttpObserver, HttpTracer } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
 import { type Answer, jsonBody, type StreamedBody } from "../api/http/answer";
 import { Exchange } from "./exchange";
@@ -43,6 +43,8 @@ interface RestOptions {
   readonly onFatal?: (error: Error) => void;
   /** Called when a request has ended, successfully or not. Not called for unknown paths and methods. */
   readonly answered?: HttpObserver;
+  /** Set if distributed tracing is enabled. */
+  readonly tracer?: HttpTracer | undefined;
 }
 
 /** The operations on a single key, by path prefix and HTTP method. They need no routing or body validation. */
@@ -122,6 +124,12 @@ export class RestApi {
    */
   async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
     const exchange = new Exchange(plain, this.#requestId(plain));
+    // A request without a client is one that this process makes for itself.
+    if (plain.remote !== undefined)
+      this.options.tracer?.started(exchange.trace, {
+        traceparent: plain.header("traceparent"),
+        tracestate: plain.header("tracestate"),
+      });
     let answer: Answer;
     try {
       exchange.caller = callerOf();
@@ -138,6 +146,8 @@ export class RestApi {
       this.#open.delete(exchange);
       this.#observe(exchange, answer);
     }
+    // The span of a watch ends as soon as the watch is established.
+    if (!exchange.streaming || exchange.operation?.endless === true) this.#endSpan(exchange, answer.status);
     return { ...answer, headers: { ...answer.headers, "x-request-id": exchange.requestId } };
   }
 
@@ -155,6 +165,17 @@ export class RestApi {
       hasCredentials: plain.header("authorization") !== undefined,
     };
     this.options.answered?.(name, exchange, durationMs, status, failure);
+  }
+
+  #endSpan(exchange: Exchange, status: number): void {
+    if (exchange.trace.sample === undefined) return;
+    const operation = exchange.operation ?? this.#router.operationOf(exchange.method, exchange.rawPath);
+    this.options.tracer?.answered(
+      exchange,
+      exchange.plain.method,
+      operation && basePath + operation.path,
+      status,
+    );
   }
 
   #requestId(plain: PlainRequest): string {
@@ -224,6 +245,7 @@ export class RestApi {
       if (ended) return;
       ended = true;
       this.options.answered?.(operation.id, exchange, undefined, status);
+      if (operation.endless !== true) this.#endSpan(exchange, status);
       this.#streams--;
       releaseToken?.();
       this.#open.delete(exchange);

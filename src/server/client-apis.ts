@@ -26,11 +26,12 @@ import { slowRequestMs } from "../service/status/slowness";
 import type { DirectoryLock } from "../storage/lock";
 import { createClientHttpServer } from "../transport/http/client-server";
 import { forPasswordListener } from "../transport/http/access/password-listener";
+import type { Tracer } from "../tracing/tracer";
 import { countClientErrors, openConnections, sampleClients } from "./client-metrics";
 import { exposureOf } from "./exposure";
 import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
 import { type ServerPorts, servesOnlyGrpc } from "./ports";
-import { type MeterParts, rpcMeter } from "./request-meter";
+import { isStranger, type MeterParts, rpcMeter } from "./request-meter";
 import { createRpcApis } from "./rpc-apis";
 import { RuntimeMonitor } from "./runtime-monitor";
 import { createServices } from "./services";
@@ -113,7 +114,9 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
 
   const meter = createMeter(parts, access);
   countClientErrors(metrics, ports, meter.sampler);
-  const observer = rpcMeter(metrics.grpc, meter);
+  const tracer = await startTracing(parts, meter);
+  const measured = rpcMeter(metrics.grpc, meter);
+  const observer = tracer?.observing(measured) ?? measured;
   const admission = new Admission(memberView(member, access, audit), observer);
   const shared = { ...parts, fatal: ends.fatal, admission };
   const { grpc, gateway } = createRpcApis({
@@ -130,6 +133,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     audit,
     gateway,
     meter,
+    tracer: tracer?.http,
     activity: {
       sampler: meter.sampler,
       watchStreams: () => services.watch.streams,
@@ -169,10 +173,12 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
         Promise.race([Promise.all([gateway?.stop(), rest.stop()]), grace]),
       ]);
       audit.flush();
+      const exported = tracer?.stop();
       await backups.stop();
       await member.stop();
       await ports.close();
       parts.lock.release();
+      await exported;
     },
   };
 }
@@ -196,6 +202,21 @@ function createMeter({ options, log, member, latency }: ClientApiParts, access: 
     slowCalls: new SlowCallLog(options.warningUnaryRequestMs, log),
     needsLogin: () => access.enabled,
   };
+}
+
+/** Loads the code of distributed tracing only if it is enabled. */
+async function startTracing(
+  { options, log, member, metrics }: ClientApiParts,
+  meter: MeterParts,
+): Promise<Tracer | undefined> {
+  if (options.tracing === undefined) return undefined;
+  const { createTracer } = await import("../tracing/create");
+  return createTracer(options.tracing, {
+    memberName: ownName(member),
+    log,
+    catalogue: metrics.catalogue,
+    isStranger: (call) => isStranger(meter, call),
+  });
 }
 
 function memberView(member: Member, access: Access, audit: AuditLog): MemberView {

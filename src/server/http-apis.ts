@@ -1,6 +1,7 @@
 /** The APIs over HTTP/1.1: REST, console, gateway, health checks and metrics. */
 import { hostname } from "node:os";
 import type { Audit } from "../api/audit";
+import type { HttpTracer } from "../api/observer";
 import { ownCall } from "../api/plain-call";
 import { messageOf } from "../base/errors";
 import { auditFileOf, type ServerOptions } from "../config/server-options";
@@ -74,6 +75,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly audit: AuditLog;
   readonly gateway: Gateway | undefined;
   readonly meter: MeterParts;
+  readonly tracer: HttpTracer | undefined;
   readonly activity: ActivitySources;
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
@@ -167,6 +169,7 @@ export function createHttpApis(parts: HttpApiParts) {
       requestIdPrefix: bootId,
       onFatal: fatal,
       answered: restMeter(meter),
+      tracer: parts.tracer,
     }),
     access,
     rate,

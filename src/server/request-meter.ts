@@ -61,7 +61,8 @@ export interface MeterParts {
   readonly needsLogin: () => boolean;
 }
 
-function isStranger({ needsLogin }: MeterParts, { caller }: TracedCall): boolean {
+/** Whether the client has not logged in although authentication is on. */
+export function isStranger({ needsLogin }: MeterParts, { caller }: TracedCall): boolean {
   return caller.user === "" && needsLogin();
 }
 
@@ -130,7 +131,7 @@ export function rpcMeter(counts: Required<GrpcObserver>, parts: MeterParts): Grp
       const isHeld = error !== undefined && method.desc.name === "Authenticate";
       sampler.count(counter, call, unary ?? noSizes, timed && !isHeld ? durationMs : undefined, error);
       if (unary !== undefined && !isHeld && durationMs >= slowCalls.warningMs)
-        slowCalls.rpc(method, code, durationMs, unary);
+        slowCalls.rpc(method, code, durationMs, unary, call.trace);
     },
   };
 }

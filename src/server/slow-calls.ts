@@ -4,6 +4,7 @@ import { concatBytes, emptyBytes } from "../base/bytes";
 import { formatGoDuration } from "../base/text/duration";
 import type { LogFields, Logger } from "../base/log";
 import type { GrpcCode } from "../base/errors";
+import { type Trace, traceIdField } from "../base/trace";
 import {
   DeleteRangeResponseSchema,
   KV,
@@ -35,8 +36,8 @@ export class SlowCallLog {
     private readonly log: Logger,
   ) {}
 
-  rpc(method: Method, code: GrpcCode, durationMs: number, call: HandledCall): void {
-    this.#report(() => ({ ...statsOf(method, durationMs, call), code }));
+  rpc(method: Method, code: GrpcCode, durationMs: number, call: HandledCall, trace: Trace): void {
+    this.#report(() => ({ ...statsOf(method, durationMs, call), code, ...traceIdField(trace) }));
   }
 
   /** Logs a slow REST request for keys in the same format as a slow RPC. */
@@ -57,6 +58,7 @@ export class SlowCallLog {
       "response size": answerBytes,
       "request content": loggable(RangeRequestSchema, create(RangeRequestSchema, { key, rangeEnd })),
       status,
+      ...traceIdField(trace),
     }));
   }
 

@@ -1,3 +1,4 @@
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 
 /** Caches remote addresses. Asking the socket is slow, and impossible after the socket has closed. */
@@ -18,7 +19,27 @@ export interface RemoteEnd {
 /** Like {@link remoteAddress}, but not cached. */
 export function formatRemote({ remoteAddress: address, remotePort }: RemoteEnd): string {
   if (address === undefined || address === "") return "@";
-  // A dual-stack socket reports the IPv4 client 192.0.2.1 as ::ffff:192.0.2.1. Remove that prefix.
-  const plain = address.replace(/^::ffff:(?=[\d.]+$)/, "");
+  const plain = withoutIpv6Prefix(address);
   return plain.includes(":") ? `[${plain}]:${remotePort}` : `${plain}:${remotePort}`;
+}
+
+interface LocalEnd {
+  readonly address: string;
+  readonly port: number;
+}
+
+const knownLocal = new WeakMap<Duplex, LocalEnd>();
+
+/** This end of a TCP socket. Undefined for a Unix socket, and if the socket closed before the first call. */
+export function localAddress(socket: Duplex): LocalEnd | undefined {
+  const cached = knownLocal.get(socket);
+  if (cached !== undefined) return cached;
+  const { localAddress: address, localPort: port } = socket as Partial<Socket>;
+  if (!address || port === undefined) return undefined;
+  return knownLocal.getOrInsert(socket, { address: withoutIpv6Prefix(address), port });
+}
+
+/** A dual-stack socket reports the IPv4 address 192.0.2.1 as ::ffff:192.0.2.1. */
+function withoutIpv6Prefix(address: string): string {
+  return address.replace(/^::ffff:(?=[\d.]+$)/, "");
 }

@@ -27,6 +27,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/applications/",
   "test/compat/manual-clusters",
   "test/compat/package",
+  "test/compat/tracing-collector",
   "test/deploy/chart/scenario",
   "test/deploy/chart/values",
   "test/deploy/clients",

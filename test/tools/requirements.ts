@@ -8,8 +8,9 @@ import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool, olderEtcdTools } from "./etcd";
 import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
 import { kmsPluginTool } from "./kms";
-import { kubeadmTools } from "./kubeadm";
+import { kubeadmTools, kubernetesClientTool } from "./kubeadm";
 import { controlPlaneTools, helmTool } from "./kubernetes";
+import { otelCollectorTool } from "./otel-collector";
 import { releaseTools } from "./released";
 import { robustnessTool } from "./robustness";
 import { minioTool } from "./s3";
@@ -57,12 +58,15 @@ function toolsOfFolder(file: string): readonly Tool[] {
   return file.startsWith("test/kubeadm/") ? kubeadmTools : systemTools;
 }
 
-/** CI installs neither the tools of the applications and of kubeadm, nor the older releases of etcd. */
+/** CI installs neither the tools of the applications and of kubeadm, nor the older releases of etcd, nor the trace collector. */
 function toolsOf(files: readonly string[], isFull: boolean): Tool[] {
   return [
     ...new Set(files.flatMap(toolsOfFolder)),
     ...(files.some((file) => /^test\/(?:bench|compat|deploy)\//.test(file)) ? controlPlaneTools(isFull) : []),
     ...(files.includes("test/compat/migration/weak-freeze.test.ts") ? Object.values(olderEtcdTools) : []),
+    ...(files.includes("test/compat/tracing-collector.test.ts")
+      ? [otelCollectorTool, kubernetesClientTool]
+      : []),
   ];
 }
 

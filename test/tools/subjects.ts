@@ -41,6 +41,7 @@ const wordsBySubject = {
   storage: "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/kill live-copy",
   tls: "tls cert x509 secure secret-ca",
   tools: "test/tools/ test/suites test/tidy test/rules",
+  tracing: "tracing base/trace",
   upgrades: "upgrade mixed- released secure-move weak-freeze feature-level test/fixtures/ peer-methods",
   watches: "watch",
 };

@@ -155,6 +155,20 @@ import type {
   MoveInResponse_PrefixQuota,
   MoveBatch_Generation,
 } from "./keelson/move_pb";
+import type {
+  ExportTraceServiceRequest,
+  ExportTraceServiceResponse,
+  ExportTracePartialSuccess,
+  ResourceSpans,
+  Resource,
+  ScopeSpans,
+  InstrumentationScope,
+  Span,
+  SpanEvent,
+  SpanStatus,
+  Attribute,
+  AnyValue,
+} from "./opentelemetry/trace_pb";
 import type { KeyValue, Event } from "./etcd/kv_pb";
 import type { UserAddOptions, Permission, User, Role } from "./etcd/auth_pb";
 import { emptyBytes } from "../../base/bytes";
@@ -3901,6 +3915,354 @@ function decodeMoveBatch(reader: Reader, end: number, depth: number): MoveBatch 
   };
 }
 
+function decodeExportTraceServiceRequest(
+  reader: Reader,
+  end: number,
+  depth: number,
+): ExportTraceServiceRequest {
+  let $resourceSpans: ExportTraceServiceRequest["resourceSpans"] = [];
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $resourceSpans.push(decodeResourceSpans(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest",
+    resourceSpans: $resourceSpans,
+  };
+}
+
+function decodeExportTraceServiceResponse(
+  reader: Reader,
+  end: number,
+  depth: number,
+): ExportTraceServiceResponse {
+  let $partialSuccess: ExportTraceServiceResponse["partialSuccess"] = undefined;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $partialSuccess = decodeExportTracePartialSuccess(reader, reader.end(), depth + 1);
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.ExportTraceServiceResponse",
+    partialSuccess: $partialSuccess,
+  };
+}
+
+function decodeExportTracePartialSuccess(
+  reader: Reader,
+  end: number,
+  depth: number,
+): ExportTracePartialSuccess {
+  let $rejectedSpans: ExportTracePartialSuccess["rejectedSpans"] = 0n;
+  let $errorMessage: ExportTracePartialSuccess["errorMessage"] = "";
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 8:
+        $rejectedSpans = reader.int64();
+        break;
+      case 18:
+        $errorMessage = reader.string();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.ExportTracePartialSuccess",
+    rejectedSpans: $rejectedSpans,
+    errorMessage: $errorMessage,
+  };
+}
+
+function decodeResourceSpans(reader: Reader, end: number, depth: number): ResourceSpans {
+  let $resource: ResourceSpans["resource"] = undefined;
+  let $scopeSpans: ResourceSpans["scopeSpans"] = [];
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $resource = decodeResource(reader, reader.end(), depth + 1);
+        break;
+      case 18:
+        $scopeSpans.push(decodeScopeSpans(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.ResourceSpans",
+    resource: $resource,
+    scopeSpans: $scopeSpans,
+  };
+}
+
+function decodeResource(reader: Reader, end: number, depth: number): Resource {
+  let $attributes: Resource["attributes"] = [];
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $attributes.push(decodeAttribute(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "opentelemetry.proto.collector.trace.v1.Resource", attributes: $attributes };
+}
+
+function decodeScopeSpans(reader: Reader, end: number, depth: number): ScopeSpans {
+  let $scope: ScopeSpans["scope"] = undefined;
+  let $spans: ScopeSpans["spans"] = [];
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $scope = decodeInstrumentationScope(reader, reader.end(), depth + 1);
+        break;
+      case 18:
+        $spans.push(decodeSpan(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "opentelemetry.proto.collector.trace.v1.ScopeSpans", scope: $scope, spans: $spans };
+}
+
+function decodeInstrumentationScope(reader: Reader, end: number, depth: number): InstrumentationScope {
+  let $name: InstrumentationScope["name"] = "";
+  let $version: InstrumentationScope["version"] = "";
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $name = reader.string();
+        break;
+      case 18:
+        $version = reader.string();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.InstrumentationScope",
+    name: $name,
+    version: $version,
+  };
+}
+
+function decodeSpan(reader: Reader, end: number, depth: number): Span {
+  let $traceId: Span["traceId"] = emptyBytes;
+  let $spanId: Span["spanId"] = emptyBytes;
+  let $traceState: Span["traceState"] = "";
+  let $parentSpanId: Span["parentSpanId"] = emptyBytes;
+  let $name: Span["name"] = "";
+  let $kind: Span["kind"] = 0;
+  let $startTimeUnixNano: Span["startTimeUnixNano"] = 0n;
+  let $endTimeUnixNano: Span["endTimeUnixNano"] = 0n;
+  let $attributes: Span["attributes"] = [];
+  let $events: Span["events"] = [];
+  let $status: Span["status"] = undefined;
+  let $flags: Span["flags"] = 0;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $traceId = reader.bytes();
+        break;
+      case 18:
+        $spanId = reader.bytes();
+        break;
+      case 26:
+        $traceState = reader.string();
+        break;
+      case 34:
+        $parentSpanId = reader.bytes();
+        break;
+      case 42:
+        $name = reader.string();
+        break;
+      case 48:
+        $kind = reader.int31();
+        break;
+      case 57:
+        $startTimeUnixNano = reader.fixed64();
+        break;
+      case 65:
+        $endTimeUnixNano = reader.fixed64();
+        break;
+      case 74:
+        $attributes.push(decodeAttribute(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      case 90:
+        $events.push(decodeSpanEvent(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
+      case 122:
+        $status = decodeSpanStatus(reader, reader.end(), depth + 1);
+        break;
+      case 133:
+        $flags = reader.fixed32();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.Span",
+    traceId: $traceId,
+    spanId: $spanId,
+    traceState: $traceState,
+    parentSpanId: $parentSpanId,
+    name: $name,
+    kind: $kind,
+    startTimeUnixNano: $startTimeUnixNano,
+    endTimeUnixNano: $endTimeUnixNano,
+    attributes: $attributes,
+    events: $events,
+    status: $status,
+    flags: $flags,
+  };
+}
+
+function decodeSpanEvent(reader: Reader, end: number, depth: number): SpanEvent {
+  let $timeUnixNano: SpanEvent["timeUnixNano"] = 0n;
+  let $name: SpanEvent["name"] = "";
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 9:
+        $timeUnixNano = reader.fixed64();
+        break;
+      case 18:
+        $name = reader.string();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return {
+    $typeName: "opentelemetry.proto.collector.trace.v1.SpanEvent",
+    timeUnixNano: $timeUnixNano,
+    name: $name,
+  };
+}
+
+function decodeSpanStatus(reader: Reader, end: number, depth: number): SpanStatus {
+  let $message: SpanStatus["message"] = "";
+  let $code: SpanStatus["code"] = 0;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 18:
+        $message = reader.string();
+        break;
+      case 24:
+        $code = reader.int31();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "opentelemetry.proto.collector.trace.v1.SpanStatus", message: $message, code: $code };
+}
+
+function decodeAttribute(reader: Reader, end: number, depth: number): Attribute {
+  let $key: Attribute["key"] = "";
+  let $value: Attribute["value"] = undefined;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $key = reader.string();
+        break;
+      case 18:
+        $value = decodeAnyValue(reader, reader.end(), depth + 1);
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "opentelemetry.proto.collector.trace.v1.Attribute", key: $key, value: $value };
+}
+
+function decodeAnyValue(reader: Reader, end: number, depth: number): AnyValue {
+  let $value: AnyValue["value"] = { case: undefined };
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $value = { case: "stringValue", value: reader.string() };
+        break;
+      case 16:
+        $value = { case: "boolValue", value: reader.bool() };
+        break;
+      case 24:
+        $value = { case: "intValue", value: reader.int64() };
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "opentelemetry.proto.collector.trace.v1.AnyValue", value: $value };
+}
+
 function decodeKeyValue(reader: Reader, end: number, depth: number): KeyValue {
   let $key: KeyValue["key"] = emptyBytes;
   let $createRevision: KeyValue["createRevision"] = 0n;
@@ -4661,6 +5023,18 @@ export const decoders = new Map<string, Decode>([
   ["keelson.StandbyRequest", decodeStandbyRequest],
   ["keelson.MoveInResponse", decodeMoveInResponse],
   ["keelson.MoveBatch", decodeMoveBatch],
+  ["opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest", decodeExportTraceServiceRequest],
+  ["opentelemetry.proto.collector.trace.v1.ExportTraceServiceResponse", decodeExportTraceServiceResponse],
+  ["opentelemetry.proto.collector.trace.v1.ExportTracePartialSuccess", decodeExportTracePartialSuccess],
+  ["opentelemetry.proto.collector.trace.v1.ResourceSpans", decodeResourceSpans],
+  ["opentelemetry.proto.collector.trace.v1.Resource", decodeResource],
+  ["opentelemetry.proto.collector.trace.v1.ScopeSpans", decodeScopeSpans],
+  ["opentelemetry.proto.collector.trace.v1.InstrumentationScope", decodeInstrumentationScope],
+  ["opentelemetry.proto.collector.trace.v1.Span", decodeSpan],
+  ["opentelemetry.proto.collector.trace.v1.SpanEvent", decodeSpanEvent],
+  ["opentelemetry.proto.collector.trace.v1.SpanStatus", decodeSpanStatus],
+  ["opentelemetry.proto.collector.trace.v1.Attribute", decodeAttribute],
+  ["opentelemetry.proto.collector.trace.v1.AnyValue", decodeAnyValue],
   ["mvccpb.KeyValue", decodeKeyValue],
   ["mvccpb.Event", decodeEvent],
   ["authpb.UserAddOptions", decodeUserAddOptions],

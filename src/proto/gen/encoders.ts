@@ -155,6 +155,20 @@ import type {
   MoveInResponse_PrefixQuota,
   MoveBatch_Generation,
 } from "./keelson/move_pb";
+import type {
+  ExportTraceServiceRequest,
+  ExportTraceServiceResponse,
+  ExportTracePartialSuccess,
+  ResourceSpans,
+  Resource,
+  ScopeSpans,
+  InstrumentationScope,
+  Span,
+  SpanEvent,
+  SpanStatus,
+  Attribute,
+  AnyValue,
+} from "./opentelemetry/trace_pb";
 import type { KeyValue, Event } from "./etcd/kv_pb";
 import type { UserAddOptions, Permission, User, Role } from "./etcd/auth_pb";
 import type { Encode, Writer } from "../codec/writer";
@@ -2543,6 +2557,204 @@ function encodeMoveBatch(writer: Writer, message: MoveBatch): void {
   }
 }
 
+function encodeExportTraceServiceRequest(writer: Writer, message: ExportTraceServiceRequest): void {
+  if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.resourceSpans.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeResourceSpans(writer, message.resourceSpans[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(10);
+  }
+}
+
+function encodeExportTraceServiceResponse(writer: Writer, message: ExportTraceServiceResponse): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.partialSuccess !== undefined) {
+    const before = writer.length;
+    encodeExportTracePartialSuccess(writer, message.partialSuccess);
+    writer.int31(writer.length - before);
+    writer.int31(10);
+  }
+}
+
+function encodeExportTracePartialSuccess(writer: Writer, message: ExportTracePartialSuccess): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.errorMessage) {
+    writer.string(message.errorMessage);
+    writer.int31(18);
+  }
+  if (message.rejectedSpans) {
+    writer.int64(message.rejectedSpans);
+    writer.int31(8);
+  }
+}
+
+function encodeResourceSpans(writer: Writer, message: ResourceSpans): void {
+  if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.scopeSpans.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeScopeSpans(writer, message.scopeSpans[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(18);
+  }
+  if (message.resource !== undefined) {
+    const before = writer.length;
+    encodeResource(writer, message.resource);
+    writer.int31(writer.length - before);
+    writer.int31(10);
+  }
+}
+
+function encodeResource(writer: Writer, message: Resource): void {
+  if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.attributes.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeAttribute(writer, message.attributes[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(10);
+  }
+}
+
+function encodeScopeSpans(writer: Writer, message: ScopeSpans): void {
+  if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.spans.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeSpan(writer, message.spans[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(18);
+  }
+  if (message.scope !== undefined) {
+    const before = writer.length;
+    encodeInstrumentationScope(writer, message.scope);
+    writer.int31(writer.length - before);
+    writer.int31(10);
+  }
+}
+
+function encodeInstrumentationScope(writer: Writer, message: InstrumentationScope): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.version) {
+    writer.string(message.version);
+    writer.int31(18);
+  }
+  if (message.name) {
+    writer.string(message.name);
+    writer.int31(10);
+  }
+}
+
+function encodeSpan(writer: Writer, message: Span): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.flags) {
+    writer.fixed32(message.flags);
+    writer.int31(133);
+  }
+  if (message.status !== undefined) {
+    const before = writer.length;
+    encodeSpanStatus(writer, message.status);
+    writer.int31(writer.length - before);
+    writer.int31(122);
+  }
+  for (let i = message.events.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeSpanEvent(writer, message.events[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(90);
+  }
+  for (let i = message.attributes.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeAttribute(writer, message.attributes[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(74);
+  }
+  if (message.endTimeUnixNano) {
+    writer.fixed64(message.endTimeUnixNano);
+    writer.int31(65);
+  }
+  if (message.startTimeUnixNano) {
+    writer.fixed64(message.startTimeUnixNano);
+    writer.int31(57);
+  }
+  if (message.kind) {
+    writer.int31(message.kind);
+    writer.int31(48);
+  }
+  if (message.name) {
+    writer.string(message.name);
+    writer.int31(42);
+  }
+  if (message.parentSpanId.length) {
+    writer.bytes(message.parentSpanId);
+    writer.int31(34);
+  }
+  if (message.traceState) {
+    writer.string(message.traceState);
+    writer.int31(26);
+  }
+  if (message.spanId.length) {
+    writer.bytes(message.spanId);
+    writer.int31(18);
+  }
+  if (message.traceId.length) {
+    writer.bytes(message.traceId);
+    writer.int31(10);
+  }
+}
+
+function encodeSpanEvent(writer: Writer, message: SpanEvent): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.name) {
+    writer.string(message.name);
+    writer.int31(18);
+  }
+  if (message.timeUnixNano) {
+    writer.fixed64(message.timeUnixNano);
+    writer.int31(9);
+  }
+}
+
+function encodeSpanStatus(writer: Writer, message: SpanStatus): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.code) {
+    writer.int31(message.code);
+    writer.int31(24);
+  }
+  if (message.message) {
+    writer.string(message.message);
+    writer.int31(18);
+  }
+}
+
+function encodeAttribute(writer: Writer, message: Attribute): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.value !== undefined) {
+    const before = writer.length;
+    encodeAnyValue(writer, message.value);
+    writer.int31(writer.length - before);
+    writer.int31(18);
+  }
+  if (message.key) {
+    writer.string(message.key);
+    writer.int31(10);
+  }
+}
+
+function encodeAnyValue(writer: Writer, message: AnyValue): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.value.case === "intValue") {
+    writer.int64(message.value.value);
+    writer.int31(24);
+  }
+  if (message.value.case === "boolValue") {
+    writer.bool(message.value.value);
+    writer.int31(16);
+  }
+  if (message.value.case === "stringValue") {
+    writer.string(message.value.value);
+    writer.int31(10);
+  }
+}
+
 function encodeKeyValue(writer: Writer, message: KeyValue): void {
   if (message.$unknown !== undefined) throw unusual;
   if (message.lease) {
@@ -3055,6 +3267,18 @@ export const encoders = new Map<string, Encode>([
   ["keelson.StandbyRequest", encodeStandbyRequest],
   ["keelson.MoveInResponse", encodeMoveInResponse],
   ["keelson.MoveBatch", encodeMoveBatch],
+  ["opentelemetry.proto.collector.trace.v1.ExportTraceServiceRequest", encodeExportTraceServiceRequest],
+  ["opentelemetry.proto.collector.trace.v1.ExportTraceServiceResponse", encodeExportTraceServiceResponse],
+  ["opentelemetry.proto.collector.trace.v1.ExportTracePartialSuccess", encodeExportTracePartialSuccess],
+  ["opentelemetry.proto.collector.trace.v1.ResourceSpans", encodeResourceSpans],
+  ["opentelemetry.proto.collector.trace.v1.Resource", encodeResource],
+  ["opentelemetry.proto.collector.trace.v1.ScopeSpans", encodeScopeSpans],
+  ["opentelemetry.proto.collector.trace.v1.InstrumentationScope", encodeInstrumentationScope],
+  ["opentelemetry.proto.collector.trace.v1.Span", encodeSpan],
+  ["opentelemetry.proto.collector.trace.v1.SpanEvent", encodeSpanEvent],
+  ["opentelemetry.proto.collector.trace.v1.SpanStatus", encodeSpanStatus],
+  ["opentelemetry.proto.collector.trace.v1.Attribute", encodeAttribute],
+  ["opentelemetry.proto.collector.trace.v1.AnyValue", encodeAnyValue],
   ["mvccpb.KeyValue", encodeKeyValue],
   ["mvccpb.Event", encodeEvent],
   ["authpb.UserAddOptions", encodeUserAddOptions],

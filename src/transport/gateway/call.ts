@@ -5,13 +5,14 @@ import { GrpcCode, StoreError } from "../../base/errors";
 import { grpcOverheadBytes } from "../../base/limits";
 import type { Logger } from "../../base/log";
 import type { ClientMetadata } from "../../api/admission";
+import type { TracedRpc, TraceHeaders } from "../../api/call";
 import { messageTooLarge, RpcCall, type RpcCore, unexpectedError } from "../../api/rpc-call";
 import { certificateOf } from "../http/access/admin-access";
 import { type Caller, type Credentials, tokenIn, unauthenticated } from "../../api/caller";
 import type { BoundMethod } from "../../api/methods";
 import { httpStatuses, metadataOf, parseGatewayTimeout } from "./headers";
 import { JsonSyntaxError } from "./json-scanner";
-import { remoteAddress } from "../remote-address";
+import { localAddress, remoteAddress } from "../remote-address";
 
 /** What all calls of a gateway share. */
 export interface GatewayCore extends RpcCore {
@@ -88,6 +89,17 @@ export abstract class GatewayCall extends RpcCall<GatewayCore> implements Client
     return remoteAddress(this.request.socket);
   }
 
+  get local(): TracedRpc["local"] {
+    return localAddress(this.request.socket);
+  }
+
+  /** etcd's gateway reads these only with the prefix `Grpc-Metadata-`, which HTTP clients do not add. */
+  get traceHeaders(): TraceHeaders {
+    const { headers } = this.request;
+    const read = (name: string) => (headers[`grpc-metadata-${name}`] ?? headers[name])?.toString();
+    return { traceparent: read("traceparent"), tracestate: read("tracestate") };
+  }
+
   metadata(name: string): string | undefined {
     return metadataOf(this.request.headers, name);
   }
@@ -134,7 +146,7 @@ export abstract class GatewayCall extends RpcCall<GatewayCore> implements Client
   /** Counts the call as active, starts its deadline and begins to read the body. */
   start(): void {
     this.core.calls.add(this);
-    this.core.observer.started?.(this.bound.method);
+    this.core.observer.started?.(this.bound.method, this);
     this.response.on("close", () => this.abandon());
     this.response.on("error", () => this.abandon());
     this.request.on("error", () => this.abandon());

@@ -2,11 +2,12 @@
 import { GrpcCode, StoreError } from "../../base/errors";
 import type { RequestHeaders } from "../http2/request";
 import type { HeaderList } from "../http2/stream";
+import type { TraceHeaders } from "../../api/call";
 import { type Credentials, tokenIn } from "../../api/caller";
 import { type BoundMethod, type BoundMethods, unimplemented } from "../../api/methods";
 import { grpcContentType, isUtf8Header, parseTimeoutMs } from "./metadata";
 
-export class CallHead implements Credentials {
+export class CallHead implements Credentials, TraceHeaders {
   /** If the headers are invalid, the call fails with this error and no handler runs. Otherwise undefined. */
   refusal:
     { readonly status: StoreError; readonly httpStatus: number; readonly headers?: HeaderList } | undefined;
@@ -18,6 +19,8 @@ export class CallHead implements Credentials {
   readonly hasLeader: boolean;
   readonly confirm: string | undefined;
   readonly token: string | undefined;
+  readonly traceparent: string | undefined;
+  readonly tracestate: string | undefined;
   /** Whether the client may compress its messages with gzip. */
   gzip = false;
   /**
@@ -34,6 +37,8 @@ export class CallHead implements Credentials {
     // Some clients repeat metadata. As in etcd, the first value counts. Only lists are joined.
     this.token = tokenIn((name) => headers.first(name));
     this.confirm = headers.get("keelson-confirm");
+    this.traceparent = headers.first("traceparent");
+    this.tracestate = this.traceparent && headers.get("tracestate");
     this.version = headers.first("client-api-version");
     this.versionIsUtf8 = this.version === undefined || isUtf8Header(this.version);
     this.hasLeader = headers.first("hasleader") === "true";

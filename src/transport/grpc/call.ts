@@ -1,12 +1,14 @@
 /** What unary and streaming gRPC calls have in common: encoding, the limits of their connection and the final status. */
+import type { Duplex } from "node:stream";
 import { type DescMessage, fromBinary, type MessageShape } from "@bufbuild/protobuf";
 import { InvariantError } from "../../base/assert";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
-import type { Answer } from "../../api/call";
+import type { Answer, TracedRpc, TraceHeaders } from "../../api/call";
 import { RpcCall, unexpectedError } from "../../api/rpc-call";
 import { EncodedMessage } from "../../proto/encoded-message";
 import type { Http2Session } from "../http2/session";
 import type { HeaderList, Http2Stream, StreamReceiver } from "../http2/stream";
+import { localAddress } from "../remote-address";
 import type { BoundMethod } from "../../api/methods";
 import type { CallHead } from "./call-head";
 import type { ServerCore } from "./core";
@@ -57,6 +59,7 @@ export function decodeRequest(
 export interface CallConnection {
   readonly core: ServerCore;
   readonly session: Http2Session;
+  readonly socket: Duplex;
   readonly remote: string;
   readonly userAgent: string | undefined;
   activeCalls: number;
@@ -94,6 +97,14 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
     return this.connection.remote;
   }
 
+  get local(): TracedRpc["local"] {
+    return localAddress(this.connection.socket);
+  }
+
+  get traceHeaders(): TraceHeaders {
+    return this.head;
+  }
+
   get userAgent(): string | undefined {
     return this.connection.userAgent;
   }
@@ -101,7 +112,7 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
   /** Counts the call as active and starts its deadline. */
   open(): void {
     this.connection.activeCalls++;
-    this.core.observer.started?.(this.row);
+    this.core.observer.started?.(this.row, this);
     const { timeoutMs } = this.head;
     if (timeoutMs !== undefined) this.startDeadline(timeoutMs);
   }

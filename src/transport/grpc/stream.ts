@@ -29,6 +29,7 @@ type Done = IteratorResult<Request, undefined>;
 const ended: Done = { done: true, value: undefined };
 
 export class StreamCall extends GrpcCall implements ServerStream<DescMessage, DescMessage> {
+  onlyRequest: Request | undefined;
   #started = false;
   /**
    * The call's auth token may come from a log entry that this member has not applied yet. If so, this promise resolves
@@ -291,6 +292,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
       if (this.#queue.length >= queuedMessagesMax || this.#queuedBytes >= queuedBytesMax) this.#pause();
     }
     if (single) {
+      this.onlyRequest = request;
       this.#inputEnded = true;
       this.#run();
     }

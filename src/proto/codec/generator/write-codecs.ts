@@ -5,12 +5,20 @@ import { file_etcd_lock } from "../../gen/etcd/lock_pb";
 import { file_etcd_rpc } from "../../gen/etcd/rpc_pb";
 import { file_keelson_command } from "../../gen/keelson/command_pb";
 import { file_keelson_move } from "../../gen/keelson/move_pb";
+import { file_opentelemetry_trace } from "../../gen/opentelemetry/trace_pb";
 import { decoderSource } from "./decoder-source";
 import { encoderSource } from "./encoder-source";
 import { nameOf } from "./fields";
 
 /** The messages of other files are rare, and are left to the protobuf library. */
-const files = [file_etcd_rpc, file_etcd_lock, file_etcd_election, file_keelson_command, file_keelson_move];
+const files = [
+  file_etcd_rpc,
+  file_etcd_lock,
+  file_etcd_election,
+  file_keelson_command,
+  file_keelson_move,
+  file_opentelemetry_trace,
+];
 
 function usedMessages(): DescMessage[] {
   const messages = new Set(files.flatMap((file) => file.messages));

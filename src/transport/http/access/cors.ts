@@ -18,6 +18,8 @@ const requestHeaders = [
   "keelson-confirm",
   "keelson-identity",
   "last-event-id",
+  "traceparent",
+  "tracestate",
   "x-request-id",
 ];
 
