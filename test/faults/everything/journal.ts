@@ -29,6 +29,7 @@ export const checkNames = [
   "slow transfers complete",
   "age of the backups is true",
   "no outside text without a login",
+  "no values or secrets in traces",
   "exactly the expected keys",
   "access is as granted",
   "leases end only as asked",

@@ -9,6 +9,7 @@ import type { Endpoint } from "../recorder";
 import type { Builds } from "./builds";
 import type { Destinations } from "./destinations";
 import type { Journal } from "./journal";
+import type { Collector } from "./outside/collector";
 import type { Secrets } from "./secrets";
 
 /**
@@ -105,6 +106,7 @@ export class Members {
     private readonly journal: Journal,
     private readonly secrets: Secrets,
     private readonly destinations: Destinations,
+    private readonly collector: Collector,
     private readonly calendar: Calendar,
     readonly builds: Builds,
   ) {
@@ -209,6 +211,7 @@ export class Members {
       `--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_${machines[member.position]!.suite}`,
       ...this.secrets.flags(),
       ...this.destinations.flags(),
+      ...this.collector.flags(),
     ].filter((flag) => !(this.unmanaged.has(member) && /^--(?:peers=|cluster-)/.test(flag)));
     const wrapper = hostName !== undefined && canSetHostName() ? underHostName(hostName) : [];
     const { executable, env } = this.calendar.startOptions(build);

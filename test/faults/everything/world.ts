@@ -23,6 +23,7 @@ import { allKeys, Epoch, podPrefix, tenantPrefix } from "./epoch";
 import type { Journal } from "./journal";
 import { Members, secureUrl } from "./members";
 import { Operator } from "./operator";
+import { Collector } from "./outside/collector";
 import { newOutside, type Outside } from "./outside/trouble";
 import { Schedule } from "./schedule";
 import { type MasterKeyKind, masterKeyKinds, Secrets } from "./secrets";
@@ -54,6 +55,7 @@ export class World {
   readonly outside: Outside;
   readonly secrets: Secrets;
   readonly destinations: Destinations;
+  readonly collector: Collector;
   readonly members: Members;
   readonly operator: Operator;
   readonly schedule: Schedule;
@@ -86,7 +88,16 @@ export class World {
     const outside = (this.outside = newOutside(journal, rngFor(8)));
     const secrets = (this.secrets = new Secrets(join(directory, "secrets"), calendar, outside));
     const destinations = (this.destinations = new Destinations(directory, secrets, outside));
-    const members = (this.members = new Members(directory, journal, secrets, destinations, calendar, builds));
+    const collector = (this.collector = new Collector(outside["trace collector"], journal, secrets));
+    const members = (this.members = new Members(
+      directory,
+      journal,
+      secrets,
+      destinations,
+      collector,
+      calendar,
+      builds,
+    ));
     const operator = (this.operator = new Operator(
       directory,
       journal,
@@ -248,5 +259,6 @@ export class World {
     await this.secrets.close();
     this.destinations.close();
     this.pod.close();
+    this.collector.close();
   }
 }

@@ -139,6 +139,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "release-after-loss": standbys.releaseAfterLoss,
   "release-after-restore": standbys.releaseAfterRestore,
   "release-after-wipe": standbys.releaseAfterWipe,
+  "trouble-collector": outside.troubleCollector,
 };
 
 export const actionNames = Object.keys(actions);

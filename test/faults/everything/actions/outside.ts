@@ -190,6 +190,39 @@ export const troubleProvider: Action = {
   },
 };
 
+/** The spans that the members have dropped since they started. */
+async function droppedSpans({ members }: World): Promise<number> {
+  let spans = 0;
+  for (const member of members.serving) {
+    const metrics = await (await fetch(`${members.metricsUrl(member)}/metrics`)).text();
+    for (const [, count] of metrics.matchAll(/^keelson_tracing_dropped_spans_total\S* (\d+)$/gm))
+      spans += Number(count);
+  }
+  return spans;
+}
+
+export const troubleCollector: Action = {
+  isCalm: true,
+  async run(world) {
+    const { journal, outside, collector, rng } = world;
+    const trouble = outside["trace collector"];
+    for (const kind of shuffled(rng, troubleKinds)) {
+      const droppedBefore = await droppedSpans(world);
+      await trouble.during(kind, { percent: 100 }, async () => {
+        await untilHit(world, trouble);
+        await checkServed(world);
+        if (kind === "slow") return;
+        await journal.until(
+          "the lost spans are counted",
+          async () => (await droppedSpans(world)) > droppedBefore,
+        );
+      });
+      const acceptedBefore = collector.acceptedRequests;
+      await journal.until("spans arrive again", () => collector.acceptedRequests > acceptedBefore);
+    }
+  },
+};
+
 /** After the loss of all volumes, the members wait for the operator, and then for a destination that works badly. */
 export const restoreThroughTrouble: Action = {
   isCalm: true,

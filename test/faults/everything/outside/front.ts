@@ -1,5 +1,10 @@
 /** Applies a {@link Trouble} to the requests of a service that speaks HTTP or gRPC. */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import {
+  createServer as createHttp2Server,
+  type Http2ServerRequest,
+  type ServerHttp2Session,
+} from "node:http2";
 import type { AddressInfo } from "node:net";
 import type { Passage, Trouble } from "./trouble";
 
@@ -102,4 +107,34 @@ export async function forward(
   });
   const { status } = response;
   return { status, headers: endToEnd(response.headers), body: Buffer.from(await response.arrayBuffer()) };
+}
+
+export const grpcReply = (code: number, text: string, body: Buffer = Buffer.of()): Reply => ({
+  status: 200,
+  headers: { "content-type": "application/grpc" },
+  body,
+  trailers: { "grpc-status": String(code), "grpc-message": encodeURIComponent(text) },
+});
+
+/** The length prefix of a gRPC message. */
+export const prefixBytes = 5;
+
+export class GrpcFront {
+  readonly server = createHttp2Server();
+  readonly #sessions = new Set<ServerHttp2Session>();
+
+  constructor(trouble: Trouble, service: Service) {
+    const cut = (request: IncomingMessage) =>
+      (request as unknown as Http2ServerRequest).stream.session?.destroy();
+    this.server.on("request", listenerFor(trouble, service, cut) as never);
+    this.server.on("session", (session) => {
+      this.#sessions.add(session);
+      session.on("error", () => {}).on("close", () => this.#sessions.delete(session));
+    });
+  }
+
+  close(): void {
+    if (this.server.listening) this.server.close();
+    for (const session of this.#sessions) session.destroy();
+  }
 }

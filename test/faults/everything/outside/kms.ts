@@ -1,7 +1,5 @@
 /** The faults of a KMS, in front of its plugin. */
 import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
-import { createServer, type Http2ServerRequest, type ServerHttp2Session } from "node:http2";
 import { join } from "node:path";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { GrpcCode, messageOf, StoreError } from "../../../../src/base/errors";
@@ -10,21 +8,12 @@ import { KeyManagementService } from "../../../../src/proto/gen/kubernetes/kms_p
 import { frame } from "../../../tools/grpc-client";
 import { KmsPlugin } from "../../../tools/kms";
 import { scratchDir } from "../../../tools/server";
-import { listenerFor, type Question, type Reply } from "./front";
+import { GrpcFront, grpcReply, prefixBytes, type Question, type Reply } from "./front";
 import { marker } from "./marker";
 import { type Passage, type Trouble, Versions } from "./trouble";
 
-const prefixBytes = 5;
-
-const replyWith = (code: number, text: string, body: Buffer = Buffer.of()): Reply => ({
-  status: 200,
-  headers: { "content-type": "application/grpc" },
-  body,
-  trailers: { "grpc-status": String(code), "grpc-message": encodeURIComponent(text) },
-});
-
 const failures = [GrpcCode.unavailable, GrpcCode.unknown].map((code) =>
-  replyWith(code, `the vault at ${marker("KmsError")} does not respond`),
+  grpcReply(code, `the vault at ${marker("KmsError")} does not respond`),
 );
 
 export class Kms {
@@ -35,21 +24,11 @@ export class Kms {
   readonly #versions = new Versions(this.keyIds);
   readonly #socketPath = join(scratchDir("kms"), `${marker("KmsSocket")}.sock`);
   readonly #plugin: KmsPlugin;
-  readonly #sessions = new Set<ServerHttp2Session>();
-  readonly #server = createServer();
+  readonly #front: GrpcFront;
 
   constructor(trouble: Trouble, secret: string) {
     this.#plugin = new KmsPlugin(this.keyIds, "file", secret);
-    const cut = (request: IncomingMessage) =>
-      (request as unknown as Http2ServerRequest).stream.session?.destroy();
-    this.#server.on(
-      "request",
-      listenerFor(trouble, { failures, answer: this.#answer.bind(this) }, cut) as never,
-    );
-    this.#server.on("session", (session) => {
-      this.#sessions.add(session);
-      session.on("error", () => {}).on("close", () => this.#sessions.delete(session));
-    });
+    this.#front = new GrpcFront(trouble, { failures, answer: this.#answer.bind(this) });
   }
 
   get endpoint(): string {
@@ -58,7 +37,7 @@ export class Kms {
 
   async start(): Promise<void> {
     await this.#plugin.start();
-    await once(this.#server.listen(this.#socketPath), "listening");
+    await once(this.#front.server.listen(this.#socketPath), "listening");
   }
 
   setKeys(keyIds: readonly string[]): void {
@@ -80,16 +59,15 @@ export class Kms {
         localName as "status",
         fromBinary(input, body.subarray(prefixBytes)) as never,
       );
-      return replyWith(GrpcCode.ok, "", frame(toBinary(output, response)));
+      return grpcReply(GrpcCode.ok, "", frame(toBinary(output, response)));
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      return replyWith(error.code, `${marker("KmsError")}: ${messageOf(error)}`);
+      return grpcReply(error.code, `${marker("KmsError")}: ${messageOf(error)}`);
     }
   }
 
   async stop(): Promise<void> {
-    if (this.#server.listening) this.#server.close();
-    for (const session of this.#sessions) session.destroy();
+    this.#front.close();
     await this.#plugin.kill();
   }
 }

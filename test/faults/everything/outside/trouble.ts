@@ -12,6 +12,7 @@ const slowLatenciesMs = {
   KMS: 1_500,
   "key command": 1_500,
   "identity provider": 1_500,
+  "trace collector": 1_500,
 } as const;
 export type Dependency = keyof typeof slowLatenciesMs;
 export const dependencies = Object.keys(slowLatenciesMs) as Dependency[];
