@@ -45,8 +45,17 @@ export type HttpObserver = (
 export interface HttpTracer {
   /** Sets `trace.sample` if the request is sampled. */
   started(trace: Trace, headers: TraceHeaders): void;
-  /** Exports a sampled request. `route` is the path template of its operation, if it has one. */
-  answered(request: TracedCall, method: string, route: string | undefined, status: number): void;
+  /** Exports a sampled request. */
+  answered(request: TracedCall, facts: HttpSpanFacts): void;
+}
+
+export interface HttpSpanFacts {
+  readonly method: string;
+  /** The path template of the request's operation, if it has one. */
+  readonly route: string | undefined;
+  readonly status: number;
+  /** How long the verification of its password or token took, before its trace began. */
+  readonly loginMs: number;
 }
 
 /** An open gRPC connection. */

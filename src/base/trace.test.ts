@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Trace, waitIn } from "./trace";
+import { ApplyBacklogTime, Trace, waitIn } from "./trace";
 
 const none = { receive: 0, consensus: 0, queue: 0, execute: 0, respond: 0 };
 
@@ -27,6 +27,19 @@ test("the stages of a request with several writes are summed", () => {
   trace.proposed(1_104);
   trace.applied(1_124, 2);
   expect(trace.stages(130)).toEqual({ receive: 1, consensus: 120, queue: 0, execute: 5, respond: 4 });
+});
+
+test("the part of consensus in which earlier entries wait to be applied counts as queue", () => {
+  const backlog = new ApplyBacklogTime();
+  backlog.start(900);
+  const trace = new Trace(1_000);
+  trace.proposed(1_000);
+  trace.waitsBehind(backlog);
+  expect(trace.stages(30)).toEqual({ ...none, queue: 30 });
+  backlog.stop(1_040);
+  trace.applied(1_050, 5);
+  backlog.start(1_050);
+  expect(trace.stages(55)).toEqual({ ...none, queue: 40, consensus: 10, execute: 5 });
 });
 
 test("a wait counts in its stage, and the time after it as execution", async () => {

@@ -28,6 +28,29 @@ export interface SampledMessage {
   end(error?: StoreError): void;
 }
 
+/** Measures for how long committed entries have waited to be applied, in total. */
+export class ApplyBacklogTime {
+  #earlierMs = 0;
+  #sinceMs: number | undefined;
+
+  get isRunning(): boolean {
+    return this.#sinceMs !== undefined;
+  }
+
+  start(atMs: number): void {
+    this.#sinceMs ??= atMs;
+  }
+
+  stop(atMs: number): void {
+    this.#earlierMs = this.totalMs(atMs);
+    this.#sinceMs = undefined;
+  }
+
+  totalMs(atMs: number): number {
+    return this.#earlierMs + Math.max(0, atMs - (this.#sinceMs ?? atMs));
+  }
+}
+
 const systemNowMs = (): number => performance.now();
 
 /**
@@ -37,8 +60,9 @@ const systemNowMs = (): number => performance.now();
 export class Trace {
   keys: TracedKeys | undefined = undefined;
   writes = false;
-  /** Whether this member has applied a write of the request. */
-  isApplied = false;
+  /** When the request's last write was proposed, and when this member had applied it. 0 until then. */
+  proposedAtMs = 0;
+  appliedAtMs = 0;
   /** How long the request kept the event loop busy. The pauses between slices of long work do not count. */
   busyMs = 0;
   /** The number of keys that the request has read. */
@@ -62,6 +86,9 @@ export class Trace {
   #consensusMs = 0;
   #queueMs = 0;
   #executeMs = 0;
+  /** See {@link waitsBehind}. Unset when the stage ends. */
+  #backlog: ApplyBacklogTime | undefined = undefined;
+  #backlogBeforeMs = 0;
 
   constructor(
     readonly startedAtMs: number,
@@ -79,9 +106,11 @@ export class Trace {
    * last time that it knows.
    */
   enter(stage: Stage, atMs = this.sample === undefined ? this.#workedUntilMs : this.nowMs()): void {
-    const spentMs = atMs - this.#sinceMs;
-    if (spentMs > 0) {
+    if (atMs > this.#sinceMs) {
+      const behindMs = this.#behindMs(atMs);
+      const spentMs = atMs - this.#sinceMs - behindMs;
       this.#sinceMs = atMs;
+      this.#queueMs += behindMs;
       const left = this.#stage ?? "receive";
       if (left === "receive") this.#receiveMs += spentMs;
       else if (left === "consensus") this.#consensusMs += spentMs;
@@ -90,6 +119,24 @@ export class Trace {
     }
     this.#stage = stage;
     this.#workedUntilMs = 0;
+    this.#backlog = undefined;
+  }
+
+  /**
+   * Call this after entering the stage "consensus". While earlier entries wait to be applied, the request could not
+   * continue even with a quorum, so that part of the stage counts as "queue".
+   */
+  waitsBehind(backlog: ApplyBacklogTime): void {
+    this.#backlog = backlog;
+    this.#backlogBeforeMs = backlog.totalMs(this.#sinceMs);
+  }
+
+  #behindMs(untilMs: number): number {
+    if (this.#backlog === undefined) return 0;
+    return Math.max(
+      0,
+      Math.min(this.#backlog.totalMs(untilMs) - this.#backlogBeforeMs, untilMs - this.#sinceMs),
+    );
   }
 
   /** See {@link waitIn}. */
@@ -104,11 +151,13 @@ export class Trace {
 
   proposed(atMs: number): void {
     this.writes = true;
+    this.proposedAtMs = atMs;
+    this.appliedAtMs = 0;
     this.enter("consensus", atMs);
   }
 
   applied(beganAtMs: number, tookMs: number): void {
-    this.isApplied = true;
+    this.appliedAtMs = beganAtMs + tookMs;
     this.worked(beganAtMs, tookMs, 0);
   }
 
@@ -134,7 +183,9 @@ export class Trace {
       respond: Infinity,
     };
     const lastStageUntilMs = this.#workedUntilMs || this.startedAtMs + durationMs;
-    totals[this.#stage ?? "execute"] += Math.max(0, lastStageUntilMs - this.#sinceMs);
+    const behindMs = this.#behindMs(lastStageUntilMs);
+    totals.queue += behindMs;
+    totals[this.#stage ?? "execute"] += Math.max(0, lastStageUntilMs - this.#sinceMs - behindMs);
     // "respond" gets what is left, because a duration may exclude the waits for a slow client.
     let leftMs = durationMs;
     for (const stage of stageNames) {

@@ -28,6 +28,8 @@ export interface DialOptions {
   readonly names?: Pick<Names, "addresses">;
   /** The name under which servers list this client. Default: Keelson and its version. */
   readonly userAgent?: string;
+  /** The error for a server that responds in another protocol. Default: advice for an etcd endpoint. */
+  readonly otherProtocolError?: string;
   /** Pings a server that is silent during a call, and closes the connection if the ping times out. */
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
@@ -64,7 +66,7 @@ async function readTls(tls: ClientTls = {}): Promise<TlsOptions> {
 
 async function open(
   endpoint: string,
-  { tls, dialTimeoutMs, keepAlive, names, userAgent }: DialOptions,
+  { tls, dialTimeoutMs, keepAlive, names, userAgent, otherProtocolError }: DialOptions,
   signal: AbortSignal | undefined,
 ): Promise<Connection> {
   const secure = isSecure(endpoint);
@@ -75,6 +77,7 @@ async function open(
     streamWindowBytes,
     keepAlive,
     userAgent,
+    otherProtocolError,
   };
   if (names === undefined || "path" in target) return Connection.open(target, { ...options, signal });
   const errors: Error[] = [];

@@ -29,6 +29,8 @@ interface ConnectionOptions {
   /** The receive window of each stream. After a call is paused, the server can send at most this many more bytes. */
   readonly streamWindowBytes?: number;
   readonly userAgent?: string | undefined;
+  /** Replaces the error for a server that responds in another protocol, whose advice is meant for etcd's endpoints. */
+  readonly otherProtocolError?: string | undefined;
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
 
@@ -215,7 +217,7 @@ export class Connection {
     const otherProtocol = this.target.secure
       ? "the endpoint is not a gRPC server; check the port"
       : "the endpoint requires TLS or is not a gRPC server; use an https:// endpoint and its CA certificate, or check the port";
-    this.#failure ??= isOtherProtocol ? otherProtocol : reason;
+    this.#failure ??= isOtherProtocol ? (this.options.otherProtocolError ?? otherProtocol) : reason;
     clearTimeout(this.#pingTimer);
     this.#ready.reject(new Error(this.#failure));
     this.#serveQueue();

@@ -6,6 +6,8 @@ import { names } from "./names";
 import { callUnary, unavailable } from "./unary-call";
 
 const responseBytesMax = 64 * 1024;
+const otherProtocolError =
+  "the endpoint is not a gRPC server without TLS; use the port of the OTLP/gRPC receiver, usually 4317";
 
 export class OtlpClient {
   #connection: Connection | undefined;
@@ -40,7 +42,7 @@ export class OtlpClient {
     if (this.#connection?.isUsable === true) return this.#connection;
     this.#connection?.close();
     let problem = "";
-    const options = { names, dialTimeoutMs: this.timeoutMs };
+    const options = { names, dialTimeoutMs: this.timeoutMs, otherProtocolError };
     const dialed = await dial([this.url], options, (_url, cause) => (problem = cause));
     if (dialed === undefined) throw unavailable(`cannot connect: ${problem}`);
     if (this.#isClosed) dialed.connection.close();

@@ -851,7 +851,7 @@ const flags = {
   "distributed-tracing-address": monitoring(
     { ...text, placeholder: "host:port", emptyIsAbsent: true },
     "localhost:4317",
-    "address of the trace collector, which receives OTLP over gRPC without TLS",
+    "address of the trace collector, which receives OTLP over gRPC without TLS; unix:///path for a Unix socket",
   ),
   "distributed-tracing-service-name": monitoring(
     { ...text, emptyIsAbsent: true },

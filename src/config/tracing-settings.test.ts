@@ -25,6 +25,7 @@ test.each([
   [":4317", "http://localhost:4317"],
   ["otel", "http://otel:443"],
   ["dns:///otel:4317", "http://otel:4317"],
+  ["dns:otel:4317", "http://otel:4317"],
   ["http://otel:4317/", "http://otel:4317"],
   ["unix:///run/otel.sock", "unix:///run/otel.sock"],
   ["unix:otel.sock", "unix://otel.sock"],
@@ -69,4 +70,14 @@ test("variables of OpenTelemetry that etcd would use are applied, or cause a war
     expect.stringContaining("OTEL_RESOURCE_ATTRIBUTES: ignoring"),
   ]);
   expect(warnings.join()).not.toContain("hunter2");
+});
+
+test("without --enable-distributed-tracing, another value than the default causes a warning", () => {
+  const off = "--enable-distributed-tracing=false";
+  expect(read([off, "--distributed-tracing-address=localhost:4317"]).warnings.join()).not.toContain(
+    "no effect",
+  );
+  expect(read([off, "--distributed-tracing-sampling-rate=100"]).warnings).toContain(
+    "--distributed-tracing-sampling-rate has no effect without --enable-distributed-tracing",
+  );
 });

@@ -1,9 +1,15 @@
 /** Reads the settings of distributed tracing. Releases up to 0.6.0 ignored them, so a bad value only causes a warning. */
 import { attempt } from "../base/attempt";
 import { socketProblemOf } from "../base/net/socket-url";
-import type { FlagName, FlagValues } from "./flags";
+import { type FlagName, flagOf, type FlagValues } from "./flags";
 import type { TracingSettings } from "./server-options";
 
+const dependentFlags = [
+  "distributed-tracing-address",
+  "distributed-tracing-service-name",
+  "distributed-tracing-instance-id",
+  "distributed-tracing-sampling-rate",
+] as const;
 const million = 1_000_000;
 const resourceVariable = "OTEL_RESOURCE_ATTRIBUTES";
 /** The other variables that change how etcd exports traces. */
@@ -15,7 +21,12 @@ export function readTracingSettings(
   shown: (name: FlagName) => string,
   warnings: string[],
 ): TracingSettings | undefined {
-  if (!values["enable-distributed-tracing"]) return undefined;
+  if (!values["enable-distributed-tracing"]) {
+    const given = dependentFlags.find((name) => String(values[name]) !== flagOf(name).fallback);
+    if (given !== undefined)
+      warnings.push(`${shown(given)} has no effect without --enable-distributed-tracing`);
+    return undefined;
+  }
   const collectorUrl = collectorUrlOf(values["distributed-tracing-address"].trim());
   if (collectorUrl === undefined) {
     warnings.push(
@@ -51,9 +62,10 @@ function collectorUrlOf(address: string): string | undefined {
   const path = /^unix:(?:\/\/)?(.*)$/s.exec(address)?.[1];
   if (path !== undefined)
     return socketProblemOf(`unix://${path}`) === undefined ? `unix://${path}` : undefined;
-  const parts = /^(?:(?:dns|passthrough):\/\/\/|http:\/\/)?([\w.-]*|\[[\da-f:.]+\])(?::(\d+))?\/?$/i.exec(
-    address,
-  );
+  const parts =
+    /^(?:(?:dns|passthrough):\/\/\/|dns:(?=.*:)|http:\/\/)?([\w.-]*|\[[\da-f:.]+\])(?::(\d+))?\/?$/i.exec(
+      address,
+    );
   if (parts === null) return undefined;
   const [, host, port] = parts;
   // The URL parser would take a port without its colon, such as "4317", for an IPv4 address.

@@ -129,6 +129,7 @@ export class Applier {
     const command = proposal?.command ?? commandOf(entry);
     if (proposal === undefined && proposals.anyForwarded) proposal = this.#forwarded(command);
     if (command !== undefined) this.parts.scheduler.noticeApplied(command, proposal !== undefined);
+    proposal?.trace?.enter("execute", startedAtMs);
     const work = { entry, proposal, command, startedAtMs };
     if (command?.operation.case === "restore") return this.#restore(work, command);
     return command?.operation.case === "compaction" ? this.#compact(work) : this.#start(work);

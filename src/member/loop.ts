@@ -13,6 +13,7 @@ import { CommitNotices } from "./requests/commit-notices";
 import { OlderEntries } from "./requests/older-entries";
 import type { Peers } from "./ports";
 import type { Clock } from "../base/ports";
+import { ApplyBacklogTime } from "../base/trace";
 
 /** What the loop calls at each step. */
 export interface LoopHost {
@@ -90,6 +91,8 @@ export class ConsensusLoop {
   /** Committed entries that wait to be applied. They begin at `#queueHead`. */
   #queue: Entry[] = [];
   #queueHead = 0;
+  /** Runs while a slice of applying has left entries in the queue. */
+  readonly backlogTime = new ApplyBacklogTime();
   readonly #olderEntries: OlderEntries;
 
   constructor(
@@ -259,6 +262,7 @@ export class ConsensusLoop {
   dropQueue(): void {
     this.#queue = [];
     this.#queueHead = 0;
+    this.backlogTime.stop(this.clock.monotonicMs());
   }
 
   #append(pending: PendingBatch): void {
@@ -353,6 +357,8 @@ export class ConsensusLoop {
       // 40 ns.
       isSliceOver = bytes >= applySliceBytes || this.clock.monotonicMs() - startedAtMs >= applySliceMs;
     }
+    if (this.backlog > 0) this.backlogTime.start(startedAtMs);
+    else if (this.backlogTime.isRunning) this.backlogTime.stop(this.clock.monotonicMs());
     if (appliedIndex > 0) {
       this.raft.appliedTo(appliedIndex);
       this.#host.applied(appliedIndex);

@@ -7,7 +7,7 @@ import { refuse, refuseApplied, type RefusalName } from "../base/errors";
 import { authRetryLevel, newestLevel } from "../base/feature-level";
 import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
-import { waitIn } from "../base/trace";
+import { type ApplyBacklogTime, waitIn } from "../base/trace";
 import type { Ports } from "./ports";
 import { type AlarmMember, AlarmType, type Member as MemberRecord } from "../proto/gen/etcd/rpc_pb";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -56,7 +56,14 @@ type Basics = "id" | "clusterId" | "options" | "stopping" | "onStop" | "monotoni
 
 /** The subjects that consist of several properties. Any other property, such as `state`, is a subject by itself. */
 interface Subjects {
-  requests: "write" | "linearizable" | "reachesLevel" | "requestTimeoutMs" | "headers" | "randomId";
+  requests:
+    | "write"
+    | "linearizable"
+    | "applyBacklogTime"
+    | "reachesLevel"
+    | "requestTimeoutMs"
+    | "headers"
+    | "randomId";
   cluster: "view" | "raft" | "calls" | "newestLevelOf";
   health: "health" | "hasData" | "isStuck" | "keepsUp" | "alarms" | "activeAlarm" | "counters" | "pausedJobs";
   time: "logTimeMs" | "isLogTimeChecked" | "rollbackLeftMs";
@@ -276,6 +283,11 @@ export class Member {
    */
   get keepsUp(): boolean {
     return this.view.leader !== noMember && (this.view.isLeader || !this.isStuck);
+  }
+
+  /** For the traces of requests that wait for {@link linearizable}. */
+  get applyBacklogTime(): ApplyBacklogTime {
+    return this.#core.loop.backlogTime;
   }
 
   /** Resolves when the local state contains every write that was acknowledged before this call. */

@@ -1,5 +1,6 @@
 /** Measures how long the watch hub takes to send its responses. The hub itself is deterministic and has no clock. */
 import type { Clock } from "../base/ports";
+import type { CreateDecision } from "../watch/create-decision";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { WatchHub } from "../watch/hub";
 import type { WatchStream } from "../watch/stream";
@@ -27,8 +28,10 @@ export class TimedWatchHub extends WatchHub {
     return this.#timeEvents(() => super.work(budget, stream));
   }
 
-  override createWatcher(stream: WatchStream, request: WatchCreateRequest): void {
-    this.#observer.watchControlSent(this.#time(() => super.createWatcher(stream, request)));
+  override createWatcher(stream: WatchStream, request: WatchCreateRequest): CreateDecision["kind"] {
+    let outcome: CreateDecision["kind"] = "refused";
+    this.#observer.watchControlSent(this.#time(() => (outcome = super.createWatcher(stream, request))));
+    return outcome;
   }
 
   override cancelWatcher(stream: WatchStream, watchId: bigint, reason?: string): void {

@@ -139,10 +139,7 @@ export const componentMetrics = {
   keelson_tracing_exported_spans_total: counter(
     "Total number of spans that the trace collector has accepted.",
   ),
-  keelson_tracing_dropped_spans_total: counter(
-    "Total number of spans that were dropped, by reason: rate_limit, queue_full, export_failed or rejected.",
-    "reason",
-  ),
+  keelson_tracing_dropped_spans_total: counter("Total number of spans that were dropped.", "reason"),
 };
 
 type Declared = typeof componentMetrics;

@@ -57,7 +57,7 @@ const ownGroups: readonly Group[] = [
   [
     "Tracing",
     /^keelson_tracing_/,
-    "These metrics are exported only while [tracing](monitoring.md#traces) is enabled.",
+    "These metrics are exported only while [tracing](monitoring.md#traces) is enabled. Spans are dropped because of the limits on callers (`rate_limit`), because the collector is too slow (`queue_full`), because it did not confirm them (`export_failed`), or because it refused them (`rejected`).",
   ],
   ["Runtime", /^keelson_(?:build|event_loop|heap|log_lines)_/],
 ];

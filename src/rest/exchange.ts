@@ -54,6 +54,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   constructor(
     readonly plain: PlainRequest,
     readonly requestId: string,
+    /** See `RestApi.ask`. It is not a part of the latency, because a password check is slow on purpose. */
+    readonly loginMs = 0,
   ) {
     const { path, query } = rawTarget(plain.target) ?? { path: "", query: "" };
     // The response to a HEAD request gets the same headers as for GET. The listener leaves out the body.

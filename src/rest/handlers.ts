@@ -13,6 +13,7 @@ import {
 } from "../transport/http/connection/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/access/admin-access";
+import type { Caller } from "../api/caller";
 import type { Answer } from "../api/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
 import { type BodyBudget, newBodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
@@ -74,12 +75,16 @@ export class HttpRestHandler implements PathHandler, BodyBudget {
     const page = this.explorerPage(rawTarget(request.target)?.path ?? "");
     if (page !== undefined) return page;
     const visitor = visitorOf(request);
-    const ask = () =>
-      this.api.ask(request, () => {
-        this.rate.count(visitor.remoteAddress);
-        return this.access.callerOf(visitor);
-      });
-    return settled(this.api, this.access.needsUser ? this.access.settle(visitor) : undefined, request, ask);
+    const callerOf = () => {
+      this.rate.count(visitor.remoteAddress);
+      return this.access.callerOf(visitor);
+    };
+    return settled(
+      this.api,
+      this.access.needsUser ? this.access.settle(visitor) : undefined,
+      request,
+      callerOf,
+    );
   }
 }
 
@@ -109,19 +114,18 @@ export class KeyRequestHandler implements LaneHandler {
       },
       onClose: (listener) => request.onClose(listener),
     };
-    const ask = () =>
-      this.api.ask(plain, () => {
-        const { remoteAddress, remote, socket } = request;
-        this.rate.count(remoteAddress);
-        const { needsUser, needsToken } = this.access;
-        if (request.caller !== undefined && !needsUser) return request.caller;
-        const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers, remote, socket });
-        // Cache only a caller without credentials, because a login can expire and the admin token can be replaced.
-        if (!needsUser && !needsToken) request.admit(caller);
-        return caller;
-      });
+    const callerOf = () => {
+      const { remoteAddress, remote, socket } = request;
+      this.rate.count(remoteAddress);
+      const { needsUser, needsToken } = this.access;
+      if (request.caller !== undefined && !needsUser) return request.caller;
+      const caller = this.access.callerOf({ remoteAddress, httpVersion: "1.1", headers, remote, socket });
+      // Cache only a caller without credentials, because a login can expire and the admin token can be replaced.
+      if (!needsUser && !needsToken) request.admit(caller);
+      return caller;
+    };
     const waiting = this.access.needsUser ? this.access.settle(request) : undefined;
-    let answer = await settled(this.api, waiting, plain, ask);
+    let answer = await settled(this.api, waiting, plain, callerOf);
     if (isLarge(answer)) answer = await unlessTooMuch(plain, answer, this.api, this.waiting);
     const { status, headers: answerHeaders, body: answerBody } = answer;
     assert(typeof answerBody !== "function", "a single-key operation returned a stream");
@@ -129,18 +133,22 @@ export class KeyRequestHandler implements LaneHandler {
   }
 }
 
-/** Waits for the credential check `waiting`, if any, then calls `ask`. If the check fails, responds with its error. */
+/** Waits for the credential check `waiting`, if any, then passes the request to `api`. If the check fails, responds with its error. */
 function settled(
   api: RestApi,
   waiting: Promise<void> | undefined,
   request: PlainRequest,
-  ask: () => Promise<Answer>,
+  callerOf: () => Caller,
 ): Promise<Answer> {
-  if (waiting === undefined) return ask();
-  return waiting.then(ask, (error: unknown) =>
-    api.ask(request, () => {
-      throw error;
-    }),
+  if (waiting === undefined) return api.ask(request, callerOf);
+  const sinceMs = performance.now();
+  const ask = (identify: () => Caller) => api.ask(request, identify, performance.now() - sinceMs);
+  return waiting.then(
+    () => ask(callerOf),
+    (error: unknown) =>
+      ask(() => {
+        throw error;
+      }),
   );
 }
 

@@ -5,11 +5,12 @@ import { refuse, StoreError } from "../base/errors";
 import { requestBytesMaxDefault } from "../base/limits";
 import type { Logger } from "../base/log";
 import { freezeMemberId, unfreezeAdvice } from "../base/domain/migration-freeze";
+import { waitIn } from "../base/trace";
 import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver, HttpTracer } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
-import { type Answer, jsonBody, type StreamedBody } from "../api/http/answer";
+import { type Answer, type BodyWriter, jsonBody, type StreamedBody } from "../api/http/answer";
 import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
 import type { Operation } from "./operation";
@@ -96,6 +97,17 @@ function isAudited({ audited, write, rules: { permission } }: Operation): boolea
   return audited ?? (write !== "no" && ["root", "auth", "alarm"].includes(permission));
 }
 
+/** Counts the waits for a slow client in the stage "respond". */
+function withTracedWaits(writer: BodyWriter, exchange: Exchange): BodyWriter {
+  return {
+    write: (piece) => writer.write(piece),
+    drained: () => waitIn("respond", exchange, writer.drained()),
+    get over() {
+      return writer.over;
+    },
+  };
+}
+
 export class RestApi {
   readonly #router: Router;
   readonly #admission: Admission;
@@ -120,10 +132,11 @@ export class RestApi {
 
   /**
    * Handles a request whose path begins with {@link basePath}. The returned promise never rejects. The callback
-   * `callerOf` identifies the caller, and must throw to deny access.
+   * `callerOf` identifies the caller, and must throw to deny access. `loginMs` is how long the request has already
+   * waited for the verification of its credentials.
    */
-  async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody): Promise<Answer> {
-    const exchange = new Exchange(plain, this.#requestId(plain));
+  async ask(plain: PlainRequest, callerOf: () => Caller = () => nobody, loginMs = 0): Promise<Answer> {
+    const exchange = new Exchange(plain, this.#requestId(plain), loginMs);
     // A request without a client is one that this process makes for itself.
     if (plain.remote !== undefined)
       this.options.tracer?.started(exchange.trace, {
@@ -170,12 +183,9 @@ export class RestApi {
   #endSpan(exchange: Exchange, status: number): void {
     if (exchange.trace.sample === undefined) return;
     const operation = exchange.operation ?? this.#router.operationOf(exchange.method, exchange.rawPath);
-    this.options.tracer?.answered(
-      exchange,
-      exchange.plain.method,
-      operation && basePath + operation.path,
-      status,
-    );
+    const route = operation && basePath + operation.path;
+    const { plain, loginMs } = exchange;
+    this.options.tracer?.answered(exchange, { method: plain.method, route, status, loginMs });
   }
 
   #requestId(plain: PlainRequest): string {
@@ -255,7 +265,9 @@ export class RestApi {
     return async (writer) => {
       try {
         // An endless stream is a watch, which the watch service ends.
-        await body(operation.endless === true ? writer : whileLoggedIn(writer, check));
+        await body(
+          operation.endless === true ? writer : whileLoggedIn(withTracedWaits(writer, exchange), check),
+        );
       } catch (error) {
         // The client only sees a broken connection, so the error is logged.
         if (!(error instanceof StoreError || error instanceof Problem))

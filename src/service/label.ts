@@ -9,6 +9,7 @@ import {
 } from "../base/domain/cluster-label";
 import { refuse } from "../base/errors";
 import { clusterLabelLevel } from "../base/feature-level";
+import { waitIn } from "../base/trace";
 import type { MemberWith } from "../member/member";
 import { labelIn, labelKind, labelRecordName } from "../state/label-record";
 import { checkRoot } from "./auth/permissions";
@@ -22,8 +23,8 @@ export class LabelService {
   }
 
   /** Linearizable. `ClusterView.label` has this member's copy, which needs no quorum. */
-  async get(): Promise<ClusterLabel | undefined> {
-    await this.member.linearizable();
+  async get(call?: Call): Promise<ClusterLabel | undefined> {
+    await waitIn("consensus", call, this.member.linearizable());
     return labelIn(this.member.state.namedRecords);
   }
 

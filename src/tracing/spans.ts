@@ -17,21 +17,39 @@ export interface EndedRequest {
   readonly sample: Sample;
   readonly trace: Trace;
   readonly durationMs: number;
+  /** The part of the duration before `trace` began, in which the password or token of a REST request was verified. */
+  readonly loginMs: number;
   /** Unix time. */
   readonly startedAtMs: number;
   readonly server: Description;
   readonly operation: Description | undefined;
 }
 
-/** A write is queued before it is proposed. A read is queued after it has its read index. */
-const stagesOfWrite: readonly Stage[] = ["receive", "queue", "consensus", "execute", "respond"];
+const stagesWithQueueFirst: readonly Stage[] = ["receive", "queue", "consensus", "execute", "respond"];
+
+/** A request can wait in a queue before and after consensus. Its one span goes where it has waited longer. */
+function orderOf(
+  { writes, proposedAtMs, startedAtMs }: Trace,
+  { receive, queue }: Record<Stage, number>,
+): readonly Stage[] {
+  const beforeProposalMs = proposedAtMs - startedAtMs - receive;
+  return writes && beforeProposalMs > queue / 2 ? stagesWithQueueFirst : stageNames;
+}
 
 /** The bits of `Span.flags`: the span is sampled, it is known whether its parent is remote, and it is. */
 const flagsOfLocalChild = 0x101;
 const flagsOfRemoteChild = 0x301;
 
 /** The server span, the operation's span below it if there is one, and below that a span for each stage that took time. */
-export function spansOf({ sample, trace, durationMs, startedAtMs, server, operation }: EndedRequest): Span[] {
+export function spansOf({
+  sample,
+  trace,
+  durationMs,
+  loginMs,
+  startedAtMs,
+  server,
+  operation,
+}: EndedRequest): Span[] {
   const traceId = Buffer.from(sample.traceId, "hex");
   const startNs = BigInt(Math.round(startedAtMs * 1_000)) * 1_000n;
   const timeNs = (elapsedMs: number): bigint => startNs + BigInt(Math.round(elapsedMs * 1_000_000));
@@ -68,13 +86,18 @@ export function spansOf({ sample, trace, durationMs, startedAtMs, server, operat
     operation === undefined ? root : span(operation.name, root.spanId, attributesOf(operation.attributes));
   const spans = work === root ? [root] : [root, work];
 
-  const stagesMs = trace.stages(durationMs);
+  const happened = (name: string, atMs: number) =>
+    work.events.push(event(name, timeNs(loginMs + atMs - trace.startedAtMs)));
+  if (trace.writes) happened("Send raft proposal", trace.proposedAtMs);
+  if (trace.appliedAtMs > 0) happened("Receive raft result", trace.appliedAtMs);
+
+  const stagesMs = trace.stages(durationMs - loginMs);
+  const order = orderOf(trace, stagesMs);
+  stagesMs.receive += loginMs;
   let elapsedMs = 0;
   let sinceNs = startNs;
-  for (const stage of trace.writes ? stagesOfWrite : stageNames) {
+  for (const stage of order) {
     const untilNs = timeNs(Math.min(durationMs, (elapsedMs += stagesMs[stage])));
-    if (stage === "consensus" && trace.writes) work.events.push(event("Send raft proposal", sinceNs));
-    if (stage === "execute" && trace.isApplied) work.events.push(event("Receive raft result", untilNs));
     if (stagesMs[stage] === 0) continue;
     const child = span(stage, work.spanId, []);
     [child.startTimeUnixNano, child.endTimeUnixNano] = [sinceNs, untilNs];

@@ -44,8 +44,14 @@ export class Tracer {
 
   readonly http: HttpTracer = {
     started: (trace, headers) => void (trace.sample = this.parts.sampling.decide(headers)),
-    answered: (request, method, route, status) =>
-      this.#export(request, request.trace, describeHttp(method, route, status, request.trace.keys)),
+    answered: (request, { method, route, status, loginMs }) =>
+      this.#export(
+        request,
+        request.trace,
+        describeHttp(method, route, status, request.trace.keys),
+        undefined,
+        loginMs,
+      ),
   };
 
   /** Returns an observer that traces the calls of gRPC and the gateway, and passes all events on to `next`. */
@@ -127,20 +133,18 @@ export class Tracer {
     this.#export(call, trace, describeRpc(method, call, code, error), operation);
   }
 
-  #export(call: TracedCall, trace: Trace, server: Description, operation?: Description): void {
+  #export(call: TracedCall, trace: Trace, server: Description, operation?: Description, loginMs = 0): void {
     const { sampling, exporter, counts, clock, isStranger } = this.parts;
     const { sample } = trace;
     if (sample === undefined) return;
     const nowMs = clock.monotonicMs();
-    const startedAtMs = trace.startedAtMs + this.#wallTime.offsetMs();
-    const spans = spansOf({
-      sample,
-      trace,
-      durationMs: nowMs - trace.startedAtMs,
-      startedAtMs,
-      server,
-      operation,
-    });
+    const arrivedAtMs = trace.startedAtMs - loginMs;
+    const times = {
+      startedAtMs: arrivedAtMs + this.#wallTime.offsetMs(),
+      durationMs: nowMs - arrivedAtMs,
+      loginMs,
+    };
+    const spans = spansOf({ sample, trace, ...times, server, operation });
     if (sampling.admits(sample, isStranger(call), nowMs)) exporter.add(spans);
     else counts.dropped("rate_limit", spans.length);
   }

@@ -10,7 +10,7 @@ import type { History } from "../state/mvcc/history";
 import { fragmentBytesDefault, progressIntervalMsDefault, type WorkBudget } from "./bounds";
 import { CatchUp } from "./catch-up";
 import { CatchUpQueue } from "./catch-up-queue";
-import { automaticId, decideCreate } from "./create-decision";
+import { automaticId, type CreateDecision, decideCreate } from "./create-decision";
 import { GroupIndex } from "./group-index";
 import { groupsWatching } from "./large-revision";
 import { LiveDelivery } from "./live-delivery";
@@ -319,18 +319,21 @@ export class WatchHub implements StreamHub {
 
   // --- StreamHub: methods that streams call ---------------------------------------------------------------------
 
-  createWatcher(stream: WatchStream, request: WatchCreateRequest): void {
+  createWatcher(stream: WatchStream, request: WatchCreateRequest): CreateDecision["kind"] {
     this.flush();
     const decision = decideCreate(request, {
       isIdInUse: stream.watchers.has(request.watchId),
       compactedRevision: this.#revisions.compacted,
     });
-    if (decision.kind === "refused") return this.rejectWatcher(stream, decision.reason);
+    if (decision.kind === "refused") {
+      this.rejectWatcher(stream, decision.reason);
+      return decision.kind;
+    }
     const id = request.watchId === automaticId ? stream.assignId() : request.watchId;
     this.#responder.answer(stream, id, { created: true });
-    if (decision.kind === "compacted") return this.#responder.sendCompacted(stream, id);
-    const watcher = this.#registry.add(stream, id, decision.settings);
-    if (!watcher.synced) this.#wake();
+    if (decision.kind === "compacted") this.#responder.sendCompacted(stream, id);
+    else if (!this.#registry.add(stream, id, decision.settings).synced) this.#wake();
+    return decision.kind;
   }
 
   rejectWatcher(stream: WatchStream, reason: string): void {

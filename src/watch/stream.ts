@@ -1,5 +1,6 @@
 /** One Watch stream of a client, its watchers, and the groups that they share with watchers of other streams. */
 import type { Revision } from "../base/ids";
+import type { CreateDecision } from "./create-decision";
 import type { WatchCreateRequest } from "../proto/gen/etcd/rpc_pb";
 import { EncodedMessage } from "../proto/encoded-message";
 import { endOfKeys } from "./interval-index";
@@ -29,7 +30,7 @@ export interface WatchSink {
 /** The hub methods that a stream calls. A closed stream no longer calls them. */
 export interface StreamHub {
   /** Starts a watcher. Sends the `created` response before any of the watcher's events. */
-  createWatcher(stream: WatchStream, request: WatchCreateRequest): void;
+  createWatcher(stream: WatchStream, request: WatchCreateRequest): CreateDecision["kind"];
   /** Refuses a create request. Sends a single response with `created`, `canceled` and `cancel_reason` set. */
   rejectWatcher(stream: WatchStream, reason: string): void;
   /** Ends a watcher and sends the `canceled` response. `reason` is given only when the server initiates this. */
@@ -96,8 +97,8 @@ export class WatchStream {
   }
 
   /** Starts a watcher, or answers with the reason why it is refused. */
-  create(request: WatchCreateRequest): void {
-    if (!this.closed) this.#hub.createWatcher(this, request);
+  create(request: WatchCreateRequest): CreateDecision["kind"] {
+    return this.closed ? "refused" : this.#hub.createWatcher(this, request);
   }
 
   /** Refuses a create request; see {@link StreamHub.rejectWatcher}. */

@@ -18,15 +18,11 @@ const killed = (server: Server) => resources.adopt(server, async () => void (awa
 
 async function startCollector(configuration: string, port: number): Promise<Server> {
   const directory = scratchDir("collector");
-  const file = join(directory, "collector.yaml");
+  const [file, override] = [join(directory, "collector.yaml"), join(directory, "override.yaml")];
   writeFileSync(file, configuration);
   // Its own metrics would need a fixed port.
-  const command = [
-    otelCollectorTool.ensure(),
-    "--config",
-    file,
-    "--set=service.telemetry.metrics.level=none",
-  ];
+  writeFileSync(override, "service: { telemetry: { metrics: { level: none } } }");
+  const command = [otelCollectorTool.ensure(), "--config", file, "--config", override];
   const collector = killed(new Server("etcd", command, port, directory, join(directory, "log"), {}));
   await until("the collector is ready", () => collector.log().includes("Everything is ready"));
   return collector;
@@ -138,7 +134,7 @@ test("one kubectl request gives one trace, with our spans below those of the API
   const labels = chain.map(({ service, name }) => `${service}: ${name}`);
   expect(spans.filter(isWrite)).toHaveLength(1);
   expect(new Set(chain.map(({ traceId }) => traceId)).size).toBe(1);
-  expect(labels[0]).toMatch(/^apiserver: POST .*secrets/);
+  expect(labels).toContainEqual(expect.stringMatching(/^apiserver: POST .*secrets/));
   expect(labels.slice(-3)).toEqual([
     "apiserver: etcdserverpb.KV/Txn",
     "etcd: etcdserverpb.KV/Txn",

@@ -111,6 +111,63 @@ test("a request for a lock that is held waits in the stage queue", async () => {
   expect(longestStage(await receiver.trace(waiting.traceId))).toBe("queue");
 });
 
+test("requests behind a long delete wait in the stage queue, and a large REST list does not", async () => {
+  const { receiver, server, client } = await start("--max-txn-ops=1000");
+  for (let batch = 0; batch < 100; batch++) {
+    const puts = Array.from({ length: 1_000 }, (_, at) => ({ key: bytes(`a/${batch}/${at}`) }));
+    await client.call(KV.method.txn, {
+      success: puts.map((value) => ({ request: { case: "requestPut" as const, value } })),
+    });
+  }
+  const [list, remove, write] = [sampled(), sampled(), sampled()];
+  const headers = { ...list.metadata, accept: "application/x-ndjson" };
+  await (await fetch(`${server.url}/api/v1/keys?prefix=a/`, { headers })).arrayBuffer();
+  await Promise.all([
+    client.call(KV.method.deleteRange, { key: bytes("a/"), rangeEnd: bytes("b") }, remove),
+    client.call(KV.method.put, { key }, write),
+  ]);
+  const stageOf = async ({ traceId }: { traceId: string }, stage: string) =>
+    lengthOf((await receiver.trace(traceId)).find(({ name }) => name === stage)!);
+  expect(await stageOf(write, "queue")).toBeGreaterThan((await stageOf(remove, "execute")) / 2n);
+  expect(longestStage(await receiver.trace(list.traceId))).not.toBe("queue");
+});
+
+test("password checks are a part of the span, and concurrent ones wait in the stage queue", async () => {
+  const { receiver, server, client } = await start("--bcrypt-cost=11");
+  const users = ["a", "b", "c", "d", "e", "f"];
+  await enableUsers(client, Object.fromEntries(users.map((name) => [name, undefined])));
+  const rest = sampled({ authorization: `Basic ${btoa(`root:${passwordOf("root")}`)}` });
+  await (await fetch(`${server.url}/api/v1/kv/key?serializable`, { headers: rest.metadata })).text();
+  const logins = users.map((name) => ({ name, ...sampled() }));
+  await Promise.all(
+    logins.map((login) =>
+      client.call(Auth.method.authenticate, { name: login.name, password: passwordOf(login.name) }, login),
+    ),
+  );
+  const [span, ...stages] = await receiver.trace(rest.traceId);
+  expect(lengthOf(stages.find(({ name }) => name === "receive")!)).toBeGreaterThan(
+    (lengthOf(span!) * 2n) / 3n,
+  );
+  expect(
+    (await Promise.all(logins.map(({ traceId }) => receiver.trace(traceId)))).map(longestStage),
+  ).toContain("queue");
+});
+
+test("members with their own instance IDs and collectors have no warning about their settings", async () => {
+  const receiver = resources.use(await TraceReceiver.start());
+  const flagsOf = (name: string) => [
+    "--enable-distributed-tracing",
+    `--distributed-tracing-address=${name === "m1" ? "localhost" : "127.0.0.1"}:${receiver.port}`,
+    `--distributed-tracing-instance-id=${name}`,
+  ];
+  const cluster = await startCluster({ size: 2, firstStart: ({ name }) => ({ flags: flagsOf(name) }) });
+  resources.defer(() => cluster.kill());
+  await until("the settings are verified", async () => {
+    const metrics = await (await fetch(`${cluster.members[0]!.clientUrl}/metrics`)).text();
+    return metrics.includes(`{name="shared-settings",state="verified"} 1`);
+  });
+});
+
 test("every log line of a slow request has its trace ID, if it is sampled", async () => {
   const { server, client } = await start("--warning-unary-request-duration=0", "--warning-apply-duration=0");
   const [write, read, rest, unsampled] = [sampled(), sampled(), sampled(), newTraceContext(false)];
@@ -208,10 +265,15 @@ test("a refused watch or renewal has its status in the span", async () => {
     .stream(Watch.method.watch, watching)
     .send({ requestUnion: { case: "createRequest", value: { key } } });
   client.stream(Lease.method.leaseKeepAlive, renewing).send({ ID: 1n });
+  const invalid = sampled((await loggedIn(client, "root")).metadata);
+  client
+    .stream(Watch.method.watch, invalid)
+    .send({ requestUnion: { case: "createRequest", value: { key, rangeEnd: key } } });
   const statusOf = async ({ traceId }: { traceId: string }) =>
     (await receiver.trace(traceId))[0]!.attributes["rpc.response.status_code"];
-  expect([await statusOf(watching), await statusOf(renewing)]).toEqual([
+  expect([await statusOf(watching), await statusOf(renewing), await statusOf(invalid)]).toEqual([
     "PERMISSION_DENIED",
+    "INVALID_ARGUMENT",
     "INVALID_ARGUMENT",
   ]);
 });

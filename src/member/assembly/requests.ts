@@ -59,7 +59,15 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
   });
   const { calls } = router;
   const envelopes = new Envelopes(self, incarnation, featureLevel);
-  const writes = new Writes({ ...core, member, calls, envelopes, proposals, backlog: () => loop.backlog });
+  const writes = new Writes({
+    ...core,
+    member,
+    calls,
+    envelopes,
+    proposals,
+    backlog: () => loop.backlog,
+    backlogTime: loop.backlogTime,
+  });
 
   async function proposeQuietly(operation: Command["operation"], onlyInTerm?: Term): Promise<void> {
     if (lifecycle.stopping) return;

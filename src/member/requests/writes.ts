@@ -7,6 +7,7 @@ import { refuse, refuseApplied } from "../../base/errors";
 import { leaseConditionsLevel, writesForOthersLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
+import { type ApplyBacklogTime, waitIn } from "../../base/trace";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { hasPortableResult } from "../../state/commands";
 import { decodeResult, encodeResult } from "../../state/idempotency/result-codec";
@@ -36,6 +37,7 @@ interface WritesParts extends Uses<"calls" | "clock"> {
   readonly proposals: Proposals;
   /** Returns the number of committed entries that are not yet applied. */
   readonly backlog: () => number;
+  readonly backlogTime: ApplyBacklogTime;
   readonly wake: () => void;
 }
 
@@ -73,7 +75,7 @@ export class Writes {
     if (author === undefined && command.version >= leaseConditionsLevel && shortensLease(operation))
       command.measuredAtRevision = BigInt(member.state.revision);
     return viaLeader
-      ? this.#writeViaLeader(member.view.leader, command)
+      ? waitIn("consensus", author, this.#writeViaLeader(member.view.leader, command))
       : this.#submit(command, term, author);
   }
 
@@ -84,6 +86,7 @@ export class Writes {
   #submit(command: Command, term: Term | undefined, author?: Author): Promise<ApplyResult> {
     const { proposals, clock, wake } = this.parts;
     const result = proposals.submit(command, clock.monotonicMs(), term, author);
+    author?.trace?.waitsBehind(this.parts.backlogTime);
     wake();
     return result;
   }

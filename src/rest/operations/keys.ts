@@ -3,6 +3,7 @@ import { rulesOf } from "../../api/methods";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { countOf } from "../../base/text/format";
+import { waitIn } from "../../base/trace";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import {
   DeleteRangeRequestSchema,
@@ -269,7 +270,7 @@ async function writeInOrder(
   let lastKey: Uint8Array | undefined;
   let more = false;
   try {
-    for (let chunk = first; chunk !== undefined; chunk = await stream.next()) {
+    for (let chunk = first; chunk !== undefined; chunk = await waitIn("queue", call, stream.next())) {
       for (const kv of chunk.rangeResponse?.kvs ?? []) {
         if (out.written >= limit || looked >= lookMax) {
           more = true;
@@ -278,6 +279,8 @@ async function writeInOrder(
         looked++;
         lastKey = kv.key;
         if (contains !== undefined && !Buffer.from(kv.key).includes(contains)) continue;
+        // The next slice may be queued at the same time, but the request is busy with this one.
+        call.trace?.enter("respond");
         if (!(await out.add(kv))) return;
       }
       if (more) break;

@@ -49,8 +49,8 @@ export const labelOperations: readonly Operation[] = [
     answers: { 200: jsonAnswer("The label.", LabelShape) },
     problems: ["not-found"],
     examples: [{ summary: "Get the label", target: "/label", after: ["setLabel"] }],
-    async handle(_request, { label }) {
-      const found = await label.get();
+    async handle(request, { label }) {
+      const found = await label.get(request.call());
       if (found !== undefined) return json(200, found);
       throw new Problem("not-found", "The cluster has no label.", { fix: "Set one with PUT /label." });
     },

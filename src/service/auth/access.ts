@@ -16,7 +16,7 @@ import { isProviderToken } from "./oidc/token-text";
 import type { Issuers } from "./oidc/issuers";
 import { LoginThrottle } from "./login-throttle";
 import { systemClock } from "../../base/system";
-import { waitIn } from "../../base/trace";
+import { type Trace, waitIn } from "../../base/trace";
 import { loginDigest, StoredTokens } from "./stored-tokens";
 import type { ReloadedSecret } from "./reloaded-secret";
 import { SimpleTokens } from "./tokens";
@@ -194,12 +194,13 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     call: Pick<Call, "canceled" | "remote" | "trace">,
   ): Promise<{ token: string; revision: number }> {
     const member = this.#member;
-    const { remote } = call;
+    const { remote, trace } = call;
     await waitIn("consensus", call, member.linearizable());
     for (;;) {
       const { auth } = member.state;
       const { revision } = auth;
-      await this.checkPassword(name, password, remote, "Auth/Authenticate");
+      trace?.enter("queue");
+      await this.checkPassword(name, password, remote, "Auth/Authenticate", trace);
       if (call.canceled) throw refuse("canceled");
       const login = await waitIn("consensus", call, this.#issue(name));
       // Retry if users or roles changed during the check, because the password may no longer be valid.
@@ -213,13 +214,14 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     password: string,
     remote: string | undefined,
     action: string,
+    trace?: Trace,
   ): Promise<void> {
     const { auth } = this.#member.state;
     if (!auth.enabled) throw refuse("authNotEnabled");
     const user = auth.user(name);
     try {
       if (isLoginSuspended(this.#member, name, remote)) throw refuse("standbyPasswords");
-      if (!(await this.#throttle.check(this.#attempt(name, password, remote)))) {
+      if (!(await this.#throttle.check({ ...this.#attempt(name, password, remote), trace }))) {
         throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");
       }
       // The suspension may have begun during the check.

@@ -7,6 +7,7 @@ import { hash as digestOf, randomBytes } from "node:crypto";
 import { Gate } from "../../api/gate";
 import { refuse } from "../../base/errors";
 import type { Clock } from "../../base/ports";
+import type { Trace } from "../../base/trace";
 import { isPassword, passwordBytesMax } from "./passwords";
 import { remember } from "./remember";
 
@@ -27,6 +28,7 @@ export interface Attempt {
   readonly password: string;
   /** The stored hash. Undefined if there is no such user. */
   readonly hash: Uint8Array | undefined;
+  readonly trace?: Trace | undefined;
 }
 
 /** The recent failures of one user from one address. */
@@ -91,7 +93,7 @@ export class LoginThrottle {
   }
 
   async #judge(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
-    const compare = () => this.compare(attempt.password, hash);
+    const compare = () => this.compare(attempt.password, hash, attempt.trace);
     const isThrottled = failures.count + failures.comparing >= freeFailures;
     if (isThrottled) await this.#turn(attempt, failures);
     failures.comparing++;

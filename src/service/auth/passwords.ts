@@ -1,6 +1,7 @@
 /** Hashes and compares passwords with bcrypt, in another thread. */
 import { availableParallelism } from "node:os";
 import { refuse } from "../../base/errors";
+import type { Trace } from "../../base/trace";
 import { Gate } from "../../api/gate";
 
 /** bcrypt ignores everything after the first 72 bytes of a password. */
@@ -21,10 +22,11 @@ export function hashPassword(password: string, cost: number): Promise<string> {
   return gate.pass(() => Bun.password.hash(bytesOf(password), { algorithm: "bcrypt", cost }));
 }
 
-/** Whether a password matches a stored hash. */
-export function isPassword(password: string, hash: Uint8Array): Promise<boolean> {
+/** Whether a password matches a stored hash. `trace` enters the stage "execute" when it is the comparison's turn. */
+export function isPassword(password: string, hash: Uint8Array, trace?: Trace): Promise<boolean> {
   const text = Buffer.from(hash).toString("latin1");
   return gate.pass(async () => {
+    trace?.enter("execute", performance.now());
     try {
       return await Bun.password.verify(bytesOf(password), text, "bcrypt");
     } catch {

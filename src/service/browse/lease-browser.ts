@@ -5,6 +5,7 @@ import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { hex16, hexId, type LeaseId } from "../../base/ids";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { HexId } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
@@ -153,7 +154,7 @@ export class LeaseBrowser {
     for (let from = 0; from < timed; from += timesMax) {
       if (from > 0) await this.#yield();
       const batch = ids.slice(from, from + timesMax);
-      const times = await this.remainingMs(batch);
+      const times = await waitIn("consensus", call, this.remainingMs(batch));
       if (times.size === 0) break;
       for (const [at, id] of batch.entries()) ranks[from + at] = times.get(id) ?? ranks[from + at]!;
     }

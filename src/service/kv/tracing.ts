@@ -19,6 +19,7 @@ export class TracedReadIndex {
    */
   wait({ trace }: Call): Promise<number> {
     trace?.enter("consensus");
+    trace?.waitsBehind(this.member.applyBacklogTime);
     const round = this.member.linearizable();
     if (round !== this.#round || this.#timed === undefined) {
       this.#round = round;

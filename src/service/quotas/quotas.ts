@@ -6,6 +6,7 @@ import { pacer } from "../../api/pacer";
 import { isRefusal, QuotaError, refuse } from "../../base/errors";
 import { quotasLevel } from "../../base/feature-level";
 import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/domain/quota";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import type { Meter } from "../../member/quotas/meter";
 import { type QuotaState, quotaStates } from "../../member/quotas/monitor";
@@ -63,7 +64,7 @@ export class QuotaService {
    */
   async list(call: Call, { serializable = false } = {}): Promise<QuotaList> {
     const member = this.member;
-    if (!serializable) await member.linearizable();
+    if (!serializable) await waitIn("consensus", call, member.linearizable());
     this.#isRoot(call);
     const reports = member.quotas.meters.size === 0 ? [] : await this.#reports.ask();
     const isRoot = this.#isRoot(call);
@@ -137,7 +138,7 @@ export class QuotaService {
     const name = recordNameOf(target);
     checkTarget(target);
     for (let attempt = 1; ; attempt++) {
-      await member.linearizable();
+      await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);
       const version = member.state.namedRecords.versionOf(quotaKind, name);
       const before = member.state.quotas.get(target)?.limits;

@@ -15,6 +15,7 @@ import type { MemberWith } from "../../member/member";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { compressedDataLevel } from "../../base/feature-level";
+import { waitIn } from "../../base/trace";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import { encodePieces } from "../../storage/encryption/sealed-file";
@@ -344,7 +345,7 @@ export class Previews {
   async copy(id: string, wish: CopyWish, seenRevision: number | undefined, call: Call): Promise<JobView> {
     const { member, jobs, kv, restores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
-    await member.linearizable();
+    await waitIn("consensus", call, member.linearizable());
     const held = this.#ready(id, wish.name);
     const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
     const rejection = await this.#protectionProblem(id, order);

@@ -7,6 +7,7 @@ import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { migrationLevel, migrationResetLevel, revocationLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import {
   type MoveInRequest,
@@ -46,7 +47,7 @@ export class MigrationService {
   async moveIn(request: MoveInRequest, call: Call): Promise<MoveInResponse> {
     const member = this.member;
     if (request.standby !== undefined) await this.takeover?.handle(request.standby, call);
-    if (request.source === 0n) await member.linearizable();
+    if (request.source === 0n) await waitIn("consensus", call, member.linearizable());
     else if (!(await member.reachesLevel(migrationLevel))) throw refuse("olderMembers");
     const keepsGenerations = member.state.featureLevel >= revocationLevel;
     if (request.resetFromRevision > 0n && request.source !== 0n) {
@@ -115,7 +116,7 @@ export class MigrationService {
   async #reset({ source, step, resetFromRevision }: MoveInRequest, call: Call): Promise<void> {
     const member = this.member;
     if (!(await member.reachesLevel(migrationResetLevel))) throw refuse("olderMembers");
-    await member.linearizable();
+    await waitIn("consensus", call, member.linearizable());
     const reset = { source: hexId(source), step: Number(step), revision: Number(resetFromRevision) };
     try {
       if (!isAsSaved(member.state, reset)) throw refuse("moveOutOfStep");

@@ -4,6 +4,7 @@ import type { Call } from "../../api/call";
 import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
 import { setupLevel } from "../../base/feature-level";
+import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { baselineKind } from "../../state/setup";
 import { checkRoot } from "../auth/permissions";
@@ -72,7 +73,7 @@ export class SetupService {
     const { member, bcryptCost } = this.parts;
     const passwords = new PasswordHashes(bcryptCost, call);
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
-      await member.linearizable();
+      await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);
       const plan = new Plan(member, passwords, prune);
       await fill(plan);

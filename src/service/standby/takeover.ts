@@ -4,6 +4,7 @@ import type { Call } from "../../api/call";
 import { revisionAbove } from "../../backup/revision-bump";
 import { refuse } from "../../base/errors";
 import { standbyLevel } from "../../base/feature-level";
+import { waitIn } from "../../base/trace";
 import { type StandbyRequest, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
 import { type StandbyMember, standbyOperation } from "./host";
 
@@ -37,7 +38,7 @@ export class StandbyTakeover {
     const { state } = member;
     const isReleased = () =>
       state.standby.record?.role === "promoted" && state.standby.record.takeover?.run === run;
-    await member.linearizable();
+    await waitIn("consensus", call, member.linearizable());
     if (isReleased()) return;
     const { takeover, confirmed } = state.standby.active ?? {};
     if (takeover?.run !== run || confirmed === undefined) throw refuse("moveOutOfStep");

@@ -21,7 +21,10 @@ export type Setting = Readonly<Static<typeof SettingsShape>[number]>;
  * master key, and the flags of the first start.
  */
 const personal =
-  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority|peers|cluster-size)$|encryption-old-|listen-|advertise-|initial-|join|log-|discovery|force-new|restore-)/;
+  /^(?:(?:name|data-dir|wal-dir|cacert|cert|key|insecure-skip-tls-verify|audit-log|enable-log-rotation|config-file|leader-priority|peers|cluster-size|distributed-tracing-instance-id)$|encryption-old-|listen-|advertise-|initial-|join|log-|discovery|force-new|restore-)/;
+
+/** A new member gets this setting, but each machine may have its own trace collector. */
+const mayDiffer = "distributed-tracing-address";
 
 /** Whether a setting is a file of credentials. Its path may differ between members, but all should have one or none. */
 export function isCredentialFile(name: string): boolean {
@@ -48,7 +51,7 @@ export function splitAtName(path: string, name: string): string[] {
 export function comparableSettings(settings: readonly Setting[]): Record<string, string> {
   return Object.fromEntries(
     settings
-      .filter(({ name }) => !personal.test(name))
+      .filter(({ name }) => !personal.test(name) && name !== mayDiffer)
       .map(({ name, value }) => [
         name,
         isCredentialFile(name) || name === "encryption-kms-endpoint"

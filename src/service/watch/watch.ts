@@ -202,8 +202,11 @@ export class WatchService {
     open.caller = this.#identify(watching, open);
     watching.owner = { caller: open.caller, remote: call.remote };
     this.#open.set(watching, open);
-    watching.create(request);
-    return undefined;
+    const outcome = watching.create(request);
+    if (outcome === "accepted") return undefined;
+    return outcome === "compacted"
+      ? refuse("compacted")
+      : new StoreError(GrpcCode.invalidArgument, "invalid watch");
   }
 }
 
