@@ -9,10 +9,10 @@ import { type SampledMessage, Trace } from "../base/trace";
 import { Election } from "../proto/gen/etcd/election_pb";
 import { Lease, Watch } from "../proto/gen/etcd/rpc_pb";
 import { Health } from "../proto/gen/grpc/health_pb";
-import { type Description, describeHttp, describeOperation, describeRpc } from "./descriptions";
+import { describeHttp, describeOperation, describeRpc } from "./descriptions";
 import type { Exporter, SpanCounts } from "./exporter";
 import type { Sampling } from "./sampling";
-import { spansOf } from "./spans";
+import { type EndedRequest, spansOf } from "./spans";
 import { WallTime } from "./wall-time";
 
 export interface TracerParts {
@@ -34,6 +34,8 @@ const subscriptions: ReadonlySet<Method["desc"]> = new Set([Election.method.obse
 /** The functions that end the sampled requests in progress on a stream. Those end with the stream at the latest. */
 type Unfinished = Set<(code: GrpcCode, error: StoreError | undefined) => void>;
 
+type Described = Pick<EndedRequest, "server"> & Partial<Pick<EndedRequest, "operation" | "loginMs">>;
+
 export class Tracer {
   readonly #wallTime: WallTime;
   readonly #unfinished = new WeakMap<TracedRpc, Unfinished>();
@@ -45,13 +47,10 @@ export class Tracer {
   readonly http: HttpTracer = {
     started: (trace, headers) => void (trace.sample = this.parts.sampling.decide(headers)),
     answered: (request, { method, route, status, loginMs }) =>
-      this.#export(
-        request,
-        request.trace,
-        describeHttp(method, route, status, request.trace.keys),
-        undefined,
+      this.#export(request, request.trace, {
+        server: describeHttp(method, route, status, request.trace.keys),
         loginMs,
-      ),
+      }),
   };
 
   /** Returns an observer that traces the calls of gRPC and the gateway, and passes all events on to `next`. */
@@ -101,14 +100,17 @@ export class Tracer {
     trace.sample = sample;
     const end = (code: GrpcCode, error: StoreError | undefined): void => {
       if (unfinished.delete(end))
-        this.#export(call, trace, describeRpc(method, call, code, error), describeOperation(method, request));
+        this.#export(call, trace, {
+          server: describeRpc(method, call, code, error),
+          operation: describeOperation(method, request),
+        });
     };
     unfinished.add(end);
     return { trace, end: (error) => end(error?.code ?? GrpcCode.ok, error) };
   }
 
   #subscribed(method: Method, call: TracedRpc): void {
-    this.#export(call, call.trace, describeRpc(method, call));
+    this.#export(call, call.trace, { server: describeRpc(method, call) });
     call.trace.sample = undefined;
   }
 
@@ -130,10 +132,10 @@ export class Tracer {
     const isIncomplete = unary !== undefined && request === undefined;
     if (isIncomplete) trace.enter("receive");
     const operation = request && describeOperation(method, request, unary?.answer);
-    this.#export(call, trace, describeRpc(method, call, code, error), operation);
+    this.#export(call, trace, { server: describeRpc(method, call, code, error), operation });
   }
 
-  #export(call: TracedCall, trace: Trace, server: Description, operation?: Description, loginMs = 0): void {
+  #export(call: TracedCall, trace: Trace, { server, operation, loginMs = 0 }: Described): void {
     const { sampling, exporter, counts, clock, isStranger } = this.parts;
     const { sample } = trace;
     if (sample === undefined) return;
