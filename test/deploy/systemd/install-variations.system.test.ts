@@ -56,6 +56,17 @@ async function succeeds(machine: SystemdMachine, command: string): Promise<strin
   return result.error;
 }
 
+variation("a trace collector's socket that the service cannot use causes a warning", async (machine) => {
+  const flags = (folder: string) =>
+    `--enable-distributed-tracing --distributed-tracing-address unix://${folder}/otlp.sock`;
+  await machine.run("install -m 666 /dev/null /var/tmp/otlp.sock; install -m 666 /dev/null /srv/otlp.sock");
+  await start(machine, `keelson ${flags("/var/tmp")}`);
+  expect(await succeeds(machine, forced)).toContain(
+    "--distributed-tracing-address: the service could not write to /var/tmp/otlp.sock; use an absolute path outside",
+  );
+  expect(await succeeds(machine, `${forced} -- ${flags("/srv")}`)).not.toContain("otlp.sock");
+});
+
 variation(
   "a renewed certificate and its private key take effect, with or without a restart",
   async (machine) => {

@@ -125,7 +125,12 @@ export function scenarioOf(seed: number) {
     () => ({ "backup-recipients-file": file("recipients"), "restore-identity-file": file("identity") }),
     () => ({ "log-outputs": `stderr,${output()}/keelson.log` }),
     () => ({ "audit-log": `${output()}/audit.log` }),
-    () => ({ "listen-metrics-urls": socket() }),
+    // No collector listens there, which must not stop the installer or the member.
+    () => ({
+      "listen-metrics-urls": socket(),
+      "enable-distributed-tracing": "true",
+      "distributed-tracing-address": "unix:///srv/otlp.sock",
+    }),
     () => (isFirst ? {} : { [restoreFlag]: restoreFlag.endsWith("file") ? file("empty") : output() }),
   ];
   if (mode === "static")

@@ -137,6 +137,17 @@ export function checkLogsAndSockets({ options, former, dataDirectories }: Output
   });
 }
 
+/** Only warns, because a member works without its trace collector, which may also be started later. */
+export function checkCollectorSocket({ tracing }: ServerOptions, warn: Warn): void {
+  const path = tracing && socketPathOf(tracing.collectorUrl);
+  if (path === undefined) return;
+  try {
+    requireAccess("--distributed-tracing-address", "write to", path);
+  } catch (error) {
+    warn(messageOf(error));
+  }
+}
+
 interface Dependencies {
   readonly backups: BackupLocations;
   readonly issuerFiles: readonly string[];

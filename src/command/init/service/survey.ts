@@ -21,7 +21,7 @@ import {
 import { readVariablesFile, type Variables, withVariables } from "./environment-file";
 import { changedFiles, type Inputs, knownCopies, planInputs, warnOfCopies } from "./inputs";
 import type { Move } from "./move-directory";
-import { checkDependencies, checkLogsAndSockets, type Output } from "./outputs";
+import { checkCollectorSocket, checkDependencies, checkLogsAndSockets, type Output } from "./outputs";
 import {
   areChecksStrict,
   type BackupLocations,
@@ -108,6 +108,7 @@ export async function surveyMachine(serverFlags: readonly string[], warn: Warn):
     ...checkLogsAndSockets(context),
     ...(await checkDependencies(needs, isStrict, context, warn)),
   ];
+  checkCollectorSocket(context.options, warn);
   if (isFirstInstallation(machine) && serviceIds().uid !== preferredId)
     warn(
       `the user keelson cannot have the ID ${preferredId} on this machine; a shared backup directory requires the same ID on all machines`,
