@@ -7,7 +7,7 @@ import { callUnary, unavailable } from "./unary-call";
 
 const responseBytesMax = 64 * 1024;
 const otherProtocolError =
-  "the endpoint is not a gRPC server without TLS; use the port of the OTLP/gRPC receiver, usually 4317";
+  "the endpoint requires TLS or is not a gRPC server; use the port of a plaintext OTLP/gRPC receiver, usually 4317";
 
 export class OtlpClient {
   #connection: Connection | undefined;

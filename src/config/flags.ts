@@ -866,7 +866,7 @@ const flags = {
   "distributed-tracing-sampling-rate": monitoring(
     count,
     "0",
-    "number of requests to trace per million, of those that carry no trace context",
+    "number of requests to trace per million; applies only to requests without a trace context",
   ),
 
   "backup-schedule": backups(

@@ -26,7 +26,7 @@ export interface ExporterParts {
   readonly resource: Attributes;
   readonly clock: Pick<Clock, "after" | "monotonicMs">;
   readonly counts: SpanCounts;
-  /** Its lines should name the collector. */
+  /** Logs a warning, and adds the address of the collector to it. */
   readonly warn: Logger["warn"];
 }
 

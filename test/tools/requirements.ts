@@ -58,7 +58,7 @@ function toolsOfFolder(file: string): readonly Tool[] {
   return file.startsWith("test/kubeadm/") ? kubeadmTools : systemTools;
 }
 
-/** CI installs neither the tools of the applications and of kubeadm, nor the older releases of etcd, nor the trace collector. */
+/** CI does not install the tools of the applications and of kubeadm, the older releases of etcd, or the trace collector. */
 function toolsOf(files: readonly string[], isFull: boolean): Tool[] {
   return [
     ...new Set(files.flatMap(toolsOfFolder)),
