@@ -24,6 +24,7 @@ import membersText from "../../web/docs/members.md" with { type: "text" };
 import metricsText from "../../web/docs/metrics.md" with { type: "text" };
 import migrationText from "../../web/docs/migration.md" with { type: "text" };
 import monitoringText from "../../web/docs/monitoring.md" with { type: "text" };
+import olderReleasesText from "../../web/docs/older-releases.md" with { type: "text" };
 import productionText from "../../web/docs/production.md" with { type: "text" };
 import quickStartText from "../../web/docs/quick-start.md" with { type: "text" };
 import restText from "../../web/docs/rest.md" with { type: "text" };
@@ -210,8 +211,9 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
     {
       name: "troubleshooting",
       text: markdown(troubleshootingText),
-      summary: "Find the cause and the fix for common problems, by symptom.",
-      keywords: "troubleshoot, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
+      summary: "Handle an emergency, or find the cause and the fix by symptom or message.",
+      keywords:
+        "troubleshoot, emergency, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
       formerNames: ["diagnosis", "diagnostics"],
     },
   ],
@@ -291,6 +293,12 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(formatsText),
       summary: "The setup file, import files, audit log entries and SQL views.",
       keywords: "schema, SQL",
+    },
+    {
+      name: "older-releases",
+      text: markdown(olderReleasesText),
+      summary: "The upgrade steps for 0.5.0 and earlier releases.",
+      keywords: "older releases, skip a release",
     },
   ],
 };

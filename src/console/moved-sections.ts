@@ -202,7 +202,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "backups#monitor-backups": "backups-are-failing-or-overdue",
   },
   upgrades: {
-    "#steps-by-release":
+    "older-releases":
       "upgrading-to-0-5-0 upgrading-to-0-4-0 upgrading-to-0-3-0 upgrading-from-0-2-0-or-0-1-0 from-0-1-0",
   },
 };
