@@ -192,7 +192,8 @@ test("a protected prefix stops only a restore that would delete in it, and skipp
   expect(await keelson(`restore --to-revision ${revision} --yes`)).toMatchObject({
     code: 3,
     out: expect.stringMatching(/^Partially restored: .*, 1 key skipped\.$/m),
-    error: "keelson restore: skipped 1 key whose lease has expired\n",
+    error:
+      "keelson restore: skipped 1 key whose lease has expired; to restore one without a lease, use --only-key\n",
   });
   expect(await values("p/")).toEqual({ "p/a": "old" });
   expect(await keelson(`restore --to-revision ${revision} --only-key p/lock --yes`)).toMatchObject({

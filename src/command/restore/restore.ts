@@ -222,7 +222,10 @@ class Session {
     ]);
     const { say } = this.call;
     if (copied.withoutLease === true) say(`warning: ${withoutLeaseWarning}`);
-    if (expired > 0) say(`skipped ${plural(expired, "key")} whose lease has expired`);
+    if (expired > 0)
+      say(
+        `skipped ${plural(expired, "key")} whose lease has expired; to restore one without a lease, use --only-key`,
+      );
     if (conflicts > 0)
       say(
         safe(
