@@ -28,11 +28,36 @@ export function statesPage(): string[] {
         return [code(name), title, comment, prose(remedy), links.join(", ")];
       }),
     ),
+    "## Condition states",
+    "The state of a condition determines its effect on the verdict, on doctor and on the alerts.",
+    table(["State", "Meaning", "Verdict", "Doctor", "Alert"], conditionStateRows),
+    "Doctor shows `fail` instead of `warn`, and exits with code 2, for a lost quorum, an active alarm, blocked writes, an expired certificate and `--unsafe-no-fsync`.",
+    "No alert fires for a single member, a lagging member, a broken link between followers, a migration, or slow or failing requests, although a condition has failed. To be notified, add a rule on `keelson_availability_condition`.",
     "## Thresholds",
     "A condition reports a problem from the warning level on. Its own alert fires at the critical level.",
     table(["Condition", "Measure", "Warning level", "Critical level"], thresholdRows()),
   ];
 }
+
+const conditionStateRows = [
+  ["Verified", "The check passed.", "Unchanged", "`ok`", "None"],
+  ["Not checked", "It is not due yet, or does not apply.", "Unchanged", "`?`", "None"],
+  [
+    "Warning",
+    "Something needs attention, such as a slow disk.",
+    "Unchanged",
+    "`warn`",
+    "At its [critical level](#thresholds), if it has one",
+  ],
+  ["Overdue", "A result should have arrived by now.", "At risk", "`warn`", "`KeelsonConditionOverdue`"],
+  [
+    "Failed",
+    "Data or availability is at risk.",
+    "Not healthy",
+    "`warn`",
+    "Its own alerts, or else `KeelsonConditionFailed`",
+  ],
+];
 
 function rowsOf(path: string, list: string): string[][] {
   return documentedMembers(path, list).map(([name, comment]) => [code(name), comment]);
