@@ -186,17 +186,22 @@ test("the example of a file to import can be imported", async () => {
   expect(keys.length).toBe(2);
 });
 
+/** These sections list commands, file names or a browser's errors. */
+const quotesOtherTexts = /^(?:Diagnostic commands|The console does not open|Files of a running member)/;
+
 test("messages that the manual explains exist in the program", () => {
   const program = [...new Glob("{src,bin}/**/*.{ts,js}").scanSync(repositoryDir)]
     .filter((path) => !path.endsWith(".test.ts"))
     .map(pageText)
     .join("\n");
+  // A table cell that contains only code quotes messages.
   const explained = [
     ...pageText("web/docs/troubleshooting.md")
-      .split(/^## /m)
-      .find((section) => section.startsWith("A member does not start"))!
-      .matchAll(/^\| (`.*?`) +\|/gm),
+      .split(/^#{2,3} /m)
+      .filter((section) => !quotesOtherTexts.test(section))
+      .join("")
+      .matchAll(/^\| (`[^|]*`) +\|/gm),
   ].flatMap(([, cell]) => [...cell!.matchAll(/`([^`]+)`/g)].map(([, message]) => message!));
-  expect(explained.length).toBeGreaterThan(10);
+  expect(explained.length).toBeGreaterThan(40);
   expect(explained.filter((message) => !program.includes(message))).toEqual([]);
 });

@@ -124,6 +124,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "production#try-it-on-one-machine":
       "three-members-on-one-machine-to-try-it three-members-on-one-machine create-a-secure-cluster",
     "tls#the-cluster-secret": "peer-authentication",
+    "troubleshooting#peers-have-other-data": "peers-with-other-data",
     restore: "disaster-recovery",
     "restore#recover-from-quorum-loss":
       "when-a-majority-is-lost-for-good recover-from-quorum-loss lost-quorum continuing-with-one-member",

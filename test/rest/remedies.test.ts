@@ -125,6 +125,10 @@ const rows: readonly Row[] = [
       "Clients cannot connect",
       "Permission is denied",
       "A revision has been compacted",
+      "The check before a restart fails",
+      "Flags are out of date",
+      "Backup flags have no effect",
+      "The setup file is not applied",
       "KeelsonSlowDisk",
       "KeelsonQuotaAlmostFull",
     ],
@@ -133,7 +137,7 @@ const rows: readonly Row[] = [
   },
   {
     state: "the database is full",
-    sections: ["Writes fail or stall", "KeelsonOutOfSpace"],
+    sections: ["Emergencies", "Writes fail or stall", "KeelsonOutOfSpace"],
     start: () => startCluster(3, smallQuota),
     cause: fillQuota,
     remedy: [...rollingRestart, isStillFull],
@@ -162,6 +166,9 @@ const rows: readonly Row[] = [
     sections: [
       "A member does not start",
       "A member is unreachable or lagging",
+      "Emergencies",
+      "A member waits",
+      "A master key is lost",
       "KeelsonMemberDown",
       "KeelsonVotersUnreachable",
       "KeelsonNoRedundancy",
@@ -242,6 +249,10 @@ const exempt: Readonly<Record<string, string>> = {
   KeelsonEncryptionFailing: "forbids a restart; see status-evidence.test.ts",
   KeelsonRepeatedRepairs: "warns against restarts",
   KeelsonStandbyNotFollowing: "is about a replaced source, not a member",
+  "Peers have other data": "restarts only machines outside the cluster",
+  "A migration stops": "replaces keys, not a member",
+  "A kubeadm migration or upgrade fails": "says that no file is replaced",
+  "A standby does not follow": "needs no restart",
 };
 
 test("every section that mentions a restart or a member change has a row", () => {
