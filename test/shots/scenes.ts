@@ -16,6 +16,7 @@ import { managed } from "./managed";
 import { outage } from "./outage";
 import { quotas } from "./quotas";
 import { space } from "./space";
+import { warnings } from "./warnings";
 import { data } from "./data-scene";
 import { access } from "./access";
 
@@ -631,6 +632,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   access,
   huge,
   busy,
+  warnings,
   space,
   quotas,
   managed,

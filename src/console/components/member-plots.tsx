@@ -11,6 +11,7 @@ import { lastSpan, type PlotSpan } from "../plot-span";
 import { nameOf } from "../words";
 import { Live } from "./live";
 import { formats, type Line, Plot, type PlotInput, Sparkline } from "./plot";
+import { Figure } from "./state";
 import { Amount } from "./values";
 
 type Drawn = Pick<PlotInput, "title" | "about" | "unit" | "limit"> & { readonly id: SeriesName | "methods" };
@@ -175,8 +176,16 @@ const vitals = [
   { name: "fsyncP99Ms", label: "fsync, p99", unit: "ms", join: Math.max, href: "/ui/metrics" },
 ] as const;
 
-/** The cluster's request and error rates and its slowest member's latencies, each with a five-minute sparkline. */
-export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs: number }): Html {
+/**
+ * The cluster's request and error rates and its slowest member's latencies, each with a five-minute sparkline.
+ * `isWarning` says whether a sample is marked.
+ */
+export function Vitals(props: {
+  readonly all: AllSeries;
+  readonly nowMs: number;
+  readonly isWarning: (name: (typeof vitals)[number]["name"], sample: number) => boolean;
+}): Html {
+  const { all, nowMs, isWarning } = props;
   const span = lastSpan("5m", nowMs);
   return (
     <Live id="vitals" as="div" class="vitals" still>
@@ -187,7 +196,13 @@ export function Vitals({ all, nowMs }: { readonly all: AllSeries; readonly nowMs
           <a href={href}>
             <span class="label">{label}</span>
             <span class="vital" title="Latest sample">
-              {last === null ? <span class="unknown">–</span> : <Amount of={formats[unit](last)} />}
+              {last === null ? (
+                <span class="unknown">–</span>
+              ) : (
+                <Figure isWarning={isWarning(name, last)}>
+                  <Amount of={formats[unit](last)} />
+                </Figure>
+              )}
             </span>
             <Sparkline values={values} />
           </a>

@@ -31,6 +31,17 @@ export function State({
   );
 }
 
+/** A figure that is marked while it is the cause of a warning or a failure. */
+export function Figure({
+  isWarning,
+  children,
+}: {
+  readonly isWarning: boolean;
+  readonly children?: Child;
+}): Html {
+  return isWarning ? <State tone="warn">{children}</State> : <>{children}</>;
+}
+
 /** A label for something that is not a state, such as a role or a type. */
 export function Tag({ children }: { readonly children?: Child }): Html {
   return <span class="tag">{children}</span>;

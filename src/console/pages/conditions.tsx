@@ -75,7 +75,7 @@ function columnsOf(nowMs: number): Column<Group>[] {
   ];
 }
 
-/** The list starts collapsed, because the verdict above it already has every failure. */
+/** The list starts collapsed, because the page above it already has every failure and warning. */
 export function Conditions({ of, nowMs }: { readonly of: Group; readonly nowMs: number }): Html {
   const rank = ([one]: Group): number => outcomes.indexOf(outcomeOf(one!));
   const rows = shownGroups(of).sort((a, b) => rank(a) - rank(b));

@@ -1,20 +1,22 @@
 /** @jsxImportSource #console */
 /** The console's home page. It shows the cluster's health and explains any problems. */
-import { conditionTable } from "../../base/domain/condition-table";
+import { type ConditionName, conditionTable } from "../../base/domain/condition-table";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { replaceAdvice } from "../../service/status/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import type { Posture } from "../../service/status/member-status";
+import { isProblem } from "../../service/status/conditions/list";
+import { isInDataDirectory, type LastBackup } from "../../service/status/last-backup";
+import type { MemberStatus, Posture } from "../../service/status/member-status";
 import { Disclosure, NoticeBox, Section } from "../components/boxes";
 import { Drawing } from "../components/drawing";
 import { Icon } from "../components/icon";
 import { Live } from "../components/live";
 import { Vitals } from "../components/member-plots";
 import { Prose } from "../components/prose";
-import { State, verdictTone } from "../components/state";
+import { Figure, State, verdictTone } from "../components/state";
 import type { Column } from "../components/table";
 import { Amount, Commands, Fact, Facts, Meter, Mono, Time } from "../components/values";
-import type { Html } from "../html";
+import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, spanOf } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
@@ -28,9 +30,24 @@ import { ctlCommand, memberCommand } from "./member-commands";
 import { figureColumn, GrowButton, lagColumn, MembersTable, milliseconds, Upgrade } from "./members";
 import { LimitSuspect } from "./quotas/links";
 import { StandbyPanel } from "./standby";
+import { Warnings, WarningSummary } from "./warnings";
 
 const { skewWarningMs } = conditionTable.clock.levels;
-const { quotaWarningShare } = conditionTable.space.levels;
+const { fsyncWarningMs } = conditionTable.disk.levels;
+const { quotaWarningShare, freeWarningBytes, freeCriticalShare } = conditionTable.space.levels;
+
+function hasProblem({ conditions }: ClusterView, name: ConditionName): boolean {
+  return conditions.some((condition) => condition.name === name && isProblem(condition));
+}
+
+/** A figure is marked only together with its condition, so that the page always says why. */
+function isSlowFsync(view: ClusterView, p99Ms: number | undefined): boolean {
+  return (p99Ms ?? 0) >= fsyncWarningMs && hasProblem(view, "disk");
+}
+
+function isShortOfSpace({ diskFreeBytes = Infinity, diskFreeShare = 1 }: MemberStatus): boolean {
+  return diskFreeBytes < freeWarningBytes || diskFreeShare < freeCriticalShare;
+}
 
 export const overview: Page = {
   path: "/",
@@ -50,7 +67,11 @@ export const overview: Page = {
             <Live id="verdict" as="div" still class="hero-verdict">
               <VerdictWords view={view} nowMs={request.nowMs} />
             </Live>
-            <Vitals all={series} nowMs={request.nowMs} />
+            <Vitals
+              all={series}
+              nowMs={request.nowMs}
+              isWarning={(name, sample) => name === "fsyncP99Ms" && isSlowFsync(view, sample)}
+            />
           </div>
           <Live id="remedies" as="div" still class="remedies">
             <LostQuorum view={view} />
@@ -58,6 +79,7 @@ export const overview: Page = {
           <Live id="alarms" as="div">
             <Alarms view={view} request={request} />
           </Live>
+          <Warnings of={view.conditions} at="verdict" />
           {view.standby && (
             <Live id="standby" as="div" still>
               <StandbyPanel of={view.standby} nowMs={request.nowMs} />
@@ -74,7 +96,9 @@ export const overview: Page = {
           </div>
           <AddTwo view={view} request={request} />
           <MembersTable view={view} columns={memberColumns(view)} />
+          <Warnings of={view.conditions} at="members" />
           <Data view={view} nowMs={request.nowMs} />
+          <Warnings of={view.conditions} at="data" />
           <Details view={view} needsUser={request.needsUser} />
           <Conditions of={view.conditions} nowMs={request.nowMs} />
           <Commands of={[keelson(request, "status --events"), curl(request.origin, "/overview")]} />
@@ -126,6 +150,7 @@ function VerdictWords({ view, nowMs }: { readonly view: ClusterView; readonly no
         </p>
       )}
       {verdict.slowness && <LimitSuspect of={verdict.slowness} />}
+      <WarningSummary of={view.conditions} />
       <p class="muted">
         {leader === undefined ? (
           `This member cannot reach a leader (term ${term})`
@@ -216,16 +241,31 @@ function Alarms({ view, request }: { readonly view: ClusterView; readonly reques
 const bytes = (count: number | undefined): Html | undefined =>
   count === undefined ? undefined : <Amount of={bytesOf(count)} />;
 
-function memberColumns({ members, self }: ClusterView): Column<MemberView>[] {
-  const skews = members.filter(isFresh).map(({ skewMs = 0 }) => skewMs);
+/** An unknown figure stays undefined, so that its column shows a dash. */
+const marked = (figure: Child, isWarning: boolean): Html | undefined =>
+  figure === undefined ? undefined : <Figure isWarning={isWarning}>{figure}</Figure>;
+
+function memberColumns(view: ClusterView): Column<MemberView>[] {
+  const skews = view.members.filter(isFresh).map(({ skewMs = 0 }) => skewMs);
   const clock = figureColumn("clock", "Clock", (_, { id, skewMs }) =>
-    id === self ? "reference" : skewMs === undefined ? undefined : skewText(skewMs),
+    id === view.self
+      ? "reference"
+      : skewMs === undefined
+        ? undefined
+        : marked(skewText(skewMs), Math.abs(skewMs) >= skewWarningMs),
   );
   return [
     lagColumn,
-    figureColumn("fsync", "fsync p99", (status) => milliseconds(status.fsyncP99Ms)),
+    figureColumn("fsync", "fsync p99", ({ fsyncP99Ms }) =>
+      marked(milliseconds(fsyncP99Ms), isSlowFsync(view, fsyncP99Ms)),
+    ),
     figureColumn("memory", "Memory", (status) => bytes(status.memoryBytes)),
-    figureColumn("disk", "Free space", (status) => bytes(status.diskFreeBytes), { priority: 3 }),
+    figureColumn(
+      "disk",
+      "Free space",
+      (status) => marked(bytes(status.diskFreeBytes), isShortOfSpace(status)),
+      { priority: 3 },
+    ),
     ...(Math.max(...skews) - Math.min(...skews) >= skewWarningMs ? [clock] : []),
     figureColumn("up", "Uptime", (status) => <Amount of={spanOf(status.uptimeMs)} />, { priority: 3 }),
   ];
@@ -239,7 +279,6 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
   const { quotaBytes, databaseBytes } = status;
   const share = databaseBytes / (quotaBytes ?? Infinity);
   const tone = share >= 1 ? "bad" : share >= quotaWarningShare ? "warn" : undefined;
-  const last = view.lastBackup;
   return (
     <Facts class="data">
       <Fact label="Keys">
@@ -249,7 +288,7 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
       </Fact>
       <Fact label="Database">
         <Live id="quota" as="div" still>
-          {bytes(databaseBytes)}
+          {marked(bytes(databaseBytes), tone !== undefined)}
           {quotaBytes !== undefined && (
             <>
               {" "}
@@ -270,25 +309,36 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
       </Fact>
       <Fact label="Last backup">
         <Live id="snapshot" still>
-          {last === undefined ? (
-            <>
-              <span class="muted">none found, </span>
-              <a href="/ui/backups">schedule backups</a>
-            </>
-          ) : (
-            <>
-              {last.scheduled !== true &&
-                `${view.backupSchedule === undefined ? "none scheduled; " : ""}snapshot of `}
-              <a
-                href={last.scheduled === true ? "/ui/backups" : "/ui/snapshots"}
-              >{`revision ${last.revision}`}</a>
-              {`, ${plainText(last.place)}, `}
-              <Time atMs={last.takenAtMs} nowMs={nowMs} />
-            </>
-          )}
+          <LastBackupWords view={view} nowMs={nowMs} />
         </Live>
       </Fact>
     </Facts>
+  );
+}
+
+/** The page that lists the copy. No page lists a snapshot that a client has downloaded. */
+function pageOfCopy(last: LastBackup): string | undefined {
+  if (last.scheduled === true) return "/ui/backups";
+  return isInDataDirectory(last) ? "/ui/snapshots" : undefined;
+}
+
+function LastBackupWords({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
+  const { lastBackup: last, backupSchedule } = view;
+  const isWarning = hasProblem(view, "backup");
+  if (last === undefined)
+    return (
+      <>
+        {marked("none found", isWarning)}, <a href="/ui/backups">schedule backups</a>
+      </>
+    );
+  const [href, revision] = [pageOfCopy(last), `revision ${last.revision}`];
+  return (
+    <>
+      {last.scheduled !== true && `${backupSchedule === undefined ? "none scheduled; " : ""}snapshot of `}
+      {href === undefined ? revision : <a href={href}>{revision}</a>}
+      {`, ${plainText(last.place)}, `}
+      {marked(<Time atMs={last.takenAtMs} nowMs={nowMs} />, isWarning)}
+    </>
   );
 }
 
