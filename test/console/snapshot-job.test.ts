@@ -51,7 +51,7 @@ test("the page and REST show the progress, although another member does the work
   );
   expect(at((await members[0]!.ask("GET", `/jobs/${id}`)).json, "progress")).toBe('{"done":1,"total":4}');
   await finish();
-  expect((await visitor.get(page.url)).text).toMatch(/Done +Progress +100\s%/);
+  expect((await visitor.get(page.url)).text).toMatch(/New snapshot +State +Done +Progress +100\s%/);
 });
 
 test("the page of a completed job lists its snapshot", async () => {

@@ -16,16 +16,17 @@ import { formatTime } from "../../base/text/time";
 import { keelson } from "./keys/commands";
 import { checkJobAccess } from "../../bulk/write-job";
 
+/** The titles are nouns, because they stay when the job has finished or failed. */
 const kinds: Readonly<Record<string, { readonly title: string; readonly home: Section }>> = {
-  "write keys": { title: "Writing keys", home: "keys" },
-  snapshot: { title: "Creating snapshot", home: "snapshots" },
-  backup: { title: "Creating backup", home: "backups" },
-  verify: { title: "Verifying snapshot", home: "snapshots" },
-  "verify backups": { title: "Verifying backups", home: "backups" },
-  compact: { title: "Compacting", home: "space" },
-  defragment: { title: "Defragmenting", home: "space" },
-  hashes: { title: "Comparing members", home: "members" },
-  "rotate-data-keys": { title: "Rotating data keys", home: "members" },
+  "write keys": { title: "Bulk write", home: "keys" },
+  snapshot: { title: "New snapshot", home: "snapshots" },
+  backup: { title: "New backup", home: "backups" },
+  verify: { title: "Snapshot verification", home: "snapshots" },
+  "verify backups": { title: "Backup verification", home: "backups" },
+  compact: { title: "Compaction", home: "space" },
+  defragment: { title: "Defragmentation", home: "space" },
+  hashes: { title: "Comparison of members", home: "members" },
+  "rotate-data-keys": { title: "Data key rotation", home: "members" },
 };
 
 const states: Readonly<Record<JobView["state"], Parameters<typeof State>[0]>> = {
