@@ -2,9 +2,13 @@ import { expect, test } from "bun:test";
 import { entries, entryOf, permittedTabs, sectionNames, shortcutsOf } from "./navigation";
 import { findPage } from "./routes";
 
-test("the menu has at most 14 entries, which cover every section except the command history", () => {
-  expect(entries.length).toBeLessThanOrEqual(14);
+test("the menu has at most 15 entries, which cover every section except the command history", () => {
+  expect(entries.length).toBeLessThanOrEqual(15);
   expect(sectionNames.filter((section) => entryOf(section) === undefined)).toEqual(["script"]);
+});
+
+test("Restore has a menu entry of its own", () => {
+  expect(entryOf("restore")).toMatchObject({ text: "Restore", tabs: ["restore"] });
 });
 
 test("every section has its own shortcut", () => {

@@ -40,9 +40,9 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
     await press("Continue");
   };
   const replace = async () => {
-    await follow("Preview the whole store");
+    await follow("Replace the whole store, including leases");
     await page.locator("#confirmation").fill("replace");
-    await press("Restore the whole store");
+    await press("Replace the whole store");
     await page.getByRole("button", { name: "Preview undo" }).waitFor();
   };
   const expectEverywhere = async (content: string) => {

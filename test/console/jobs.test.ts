@@ -229,9 +229,9 @@ job("take, verify, download and restore a snapshot", 8, async () => {
   const open = await browser.page([here.clientUrl]);
   await visit(open, `${here.clientUrl}/ui/key?k=${ledger}`);
   await click("Preview restore");
-  await click("Preview the whole store");
+  await click("Replace the whole store, including leases");
   await page.fill("#confirmation", /"(.*)"/.exec((await page.textContent("[for=confirmation]"))!)![1]!);
-  await click("Restore the whole store");
+  await click("Replace the whole store");
   await sees("The whole store was restored");
   await untilAnswered(
     "the old value is back",

@@ -100,7 +100,7 @@ test("the import preview shows the decoded values of a Consul export, except sec
     { key: "web/port", flags: 0, value: btoa("8443") },
     { key: "/registry/secrets/web/token", flags: 0, value: btoa("classified") },
   ]);
-  expect(preview.text).toMatch(/Format Consul export.*web\/port Added 4 B 8443/);
+  expect(preview.text).toMatch(/Format Consul export.*web\/port Create 4 B 8443/);
   expect(preview.html).not.toContain("classified");
   await root.ended(await root.submit(preview.form("/ui/keys/write")));
   const stored = await fetch(`${url}/api/v1/kv/web/port`, { headers: basic("root") });

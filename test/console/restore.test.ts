@@ -45,12 +45,23 @@ async function newPage(scripts: boolean) {
 }
 
 const stepOn = (page: Page) => page.locator("[aria-current=step]").textContent();
-const countsOn = (page: Page) => page.locator(".key-facts dd").allTextContents();
+/** Each verb of a preview, followed by the keys that it lists. */
+async function effectsOn(page: Page): Promise<string[][]> {
+  const sections = await page.locator(".restore-effects section").all();
+  return Promise.all(sections.map((section) => section.locator("h2, li").allTextContents()));
+}
+
+const problems = {
+  point: "Keys were deleted or changed by mistake",
+  snapshot: "A planned change failed, and I took a snapshot before it",
+  file: "The data is lost, and I have a snapshot file",
+};
 
 test("an uploaded snapshot replaces the store on all members; the previous state is readable until it is discarded", async () => {
   await api.put({ "app/b": "new", "app/added": "new" });
   const { page, follow, press } = await newPage(true);
-  await follow("Snapshot file");
+  await visit(page, `${api.url}/ui/snapshots`);
+  await follow("Upload and restore a file");
   // Larger than a form may be.
   await page.getByLabel("Snapshot file").setInputFiles(large);
   await press("Continue");
@@ -58,17 +69,21 @@ test("an uploaded snapshot replaces the store on all members; the previous state
   await follow("Choose another restore point");
   await page.getByLabel("Snapshot file").setInputFiles(small);
   await press("Continue");
-  await follow("Preview the whole store");
+  await follow("Replace the whole store, including leases");
   await page.getByText("Keys created after the restore point will be deleted.").waitFor();
-  expect(await countsOn(page)).toEqual(["1", "0", "1", "2"]);
+  expect(await effectsOn(page)).toEqual([
+    ["Overwrite 1 key", "app/b"],
+    ["Delete 1 key", "app/added"],
+  ]);
+  await page.getByText("Unchanged: 2 keys.").waitFor();
   expect(await accessFindings(page)).toEqual([]);
 
   await page.getByLabel("to confirm").fill("yes");
-  await press("Restore the whole store");
+  await press("Replace the whole store");
   await page.getByText("Nothing was changed").waitFor();
   expect(await api.restores()).toEqual([]);
   await page.getByLabel("to confirm").fill("replace");
-  await press("Restore the whole store");
+  await press("Replace the whole store");
   await page.getByText("The whole store was restored").waitFor();
   expect([await stepOn(page), await page.locator("main .notice").count()]).toEqual(["Result", 1]);
   expect(await accessFindings(page)).toEqual([]);
@@ -82,7 +97,7 @@ test("an uploaded snapshot replaces the store on all members; the previous state
   await press("Restore this key");
   await page.getByText("1 key written").waitFor();
   expect(await api.values("")).toEqual({ ...old, "app/added": "new" });
-  await follow("Restore");
+  await clickThrough(page.locator("nav").getByRole("link", { name: "Restore", exact: true }));
   await follow("Discard the previous state");
   await press("Discard the previous state");
   await page.getByText("Discarded the previous state").waitFor();
@@ -99,17 +114,22 @@ test.each(["kept", "uploaded"])(
     const { page, follow, press } = await newPage(false);
     const jobEnds = () => reloadUntil(page.locator('.job:not([data-state="running"])'));
     await visit(page, `${api.url}/ui/restore?prefix=app/`);
-    await follow(source === "kept" ? "Stored snapshot" : "Snapshot file");
+    await follow(source === "kept" ? problems.snapshot : problems.file);
     if (source === "uploaded") await page.getByLabel("Snapshot file").setInputFiles(small);
     await press("Continue");
     await jobEnds();
     await follow("Continue");
-    await follow("Preview this prefix");
+    await follow("Restore app/, and keep newer keys");
     await page.getByText("Keys created after the restore point will be kept.").waitFor();
+    expect((await effectsOn(page)).at(-1)).toEqual(["Keep 1 key", "app/added"]);
     await follow("Delete the 1 newer key instead");
     await page.getByText("Keys created after the restore point will be deleted.").waitFor();
-    expect(await page.locator("tbody th").allTextContents()).toEqual(["app/<b>a", "app/added", "app/db/url"]);
-    await press("Restore keys");
+    expect(await effectsOn(page)).toEqual([
+      ["Recreate 1 key", "app/db/url"],
+      ["Overwrite 1 key", "app/<b>a"],
+      ["Delete 1 key", "app/added"],
+    ]);
+    await press("Restore, and delete 1 key");
     await jobEnds();
     await page.getByText("2 keys written, 1 key deleted").waitFor();
     expect(await api.values("")).toEqual({ ...old, other: "new" });
@@ -120,17 +140,16 @@ test.each(["kept", "uploaded"])(
 test("the commands shown for copying back a key or a prefix work", async () => {
   await api.put({ "app/<b>a": "new", "app/b": "new", "app/added": "new", other: "new" });
   const { page, follow, press } = await newPage(true);
-  await follow("Stored snapshot");
+  await follow(problems.snapshot);
   await press("Continue");
   await follow("app/");
   const level = page.url();
   for (const [link, left] of [
     ["app/<b>a", { "app/b": "new", "app/added": "new" }],
-    ["Preview this prefix", {}],
+    ["Restore app/, and delete newer keys", {}],
   ] as const) {
     await visit(page, level);
     await follow(link);
-    if (link === "Preview this prefix") await follow("Delete the 1 newer key instead");
     const command = await page.locator(".command code", { hasText: "keelson restore" }).last().textContent();
     expect((await shell(command!)).code).toBe(0);
     await until(`${link} is done`, async () =>
@@ -145,9 +164,9 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
   await api.put({ "past/a": "new", "past/added": "new", other: "later" });
   const { page, follow, press } = await newPage(true);
-  expect(await stepOn(page)).toBe("Source");
+  expect(await stepOn(page)).toBe("Problem");
   expect(await page.locator("main :is(input, select, table):visible").count()).toBe(0);
-  await follow("Point in time");
+  await follow(problems.point);
   expect(await stepOn(page)).toBe("Restore point");
   expect(await page.locator("main :is(input, select, table):visible").count()).toBe(1);
   await page.getByLabel("Restore to").fill("1 d ago");
@@ -159,10 +178,10 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   await press("Continue");
   await page.getByText("This compares retained history").waitFor();
   expect(await stepOn(page)).toBe("Keys");
-  expect(await page.getByRole("link", { name: "Preview the whole store" }).count()).toBe(0);
-  await follow("Preview this prefix");
+  expect(await page.getByRole("link", { name: "Replace the whole store, including leases" }).count()).toBe(0);
+  await follow("Restore past/, and delete newer keys");
   expect(await stepOn(page)).toBe("Preview");
-  await press("Restore keys");
+  await press("Restore, and delete 1 key");
   await page.getByText("1 key written, 1 key deleted").waitFor();
   expect({ ...(await api.values("past/")), ...(await api.values("other")) }).toEqual({
     "past/a": "old",
@@ -172,10 +191,10 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
 });
 
 test.each([
-  ["", "What do you want to restore from?"],
-  ["?prefix=app/", "What do you want to restore from?"],
-  ["?at=5", "Which point in time?"],
-  ["?from=backups", "Which point in time?"],
+  ["", "What happened?"],
+  ["?prefix=app/", "What happened?"],
+  ["?at=5", "When were the keys last correct?"],
+  ["?from=backups", "When were the keys last correct?"],
   ["?source=backup", "Which backup?"],
 ])("the link /ui/restore%s opens its step", async (query, title) => {
   expect((await new Visitor(api.url).get(`/ui/restore${query}`)).title).toBe(title);
@@ -190,13 +209,38 @@ test("a preview that a protected prefix blocks leads to one that keeps the newer
     prefix: "guarded/",
   });
   const copy = `${(await api.open({ at: revision })).replace("/previews", "/ui/restore")}/copy`;
-  const blocked = await visitor.get(`${copy}?prefix=guarded/`);
+  const blocked = await visitor.get(`${copy}?prefix=guarded/&newer=delete`);
   expect(blocked.text).toContain("A protected prefix blocks this restore");
-  expect(blocked.html).toMatch(/ disabled[^>]*>Restore keys/);
+  expect(blocked.html).toMatch(/ disabled[^>]*>Restore, and delete 1 key/);
   const keeping = await visitor.get(blocked.links.find((link) => link.includes("newer=keep"))!);
   expect(keeping.text).toContain("Keys created after the restore point will be kept.");
   await visitor.ended(await visitor.submit(keeping.form(copy)));
   expect(await api.values("guarded/")).toEqual({ "guarded/a": "old", "guarded/added": "new" });
+});
+
+test("a preview counts a key whose lease has expired only as skipped, and lists every verb of a long list", async () => {
+  const many = Object.fromEntries(Array.from({ length: 25 }, (_, at) => [`verbs/a${10 + at}`, "new"]));
+  const { id } = await api.ok<{ id: string }>("POST", "/leases", { ttl: 600 });
+  await api.ok("PUT", `/kv/verbs/leased?lease=${id}`, "old");
+  await api.put({ "verbs/plain": "old" });
+  const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
+  await api.ok("DELETE", "/kv/verbs/plain");
+  await api.send("DELETE", `/leases/${id}`);
+  await api.put(many);
+  const { page, press } = await newPage(true);
+  const preview = (await api.open({ at: revision })).replace("/previews", "/ui/restore");
+  // Without a choice in the URL, newer keys are kept, as they are for a snapshot.
+  await visit(page, `${api.url}${preview}/copy?prefix=verbs/`);
+  expect(await effectsOn(page)).toEqual([
+    ["Recreate 1 key", "verbs/plain"],
+    ["Keep 25 keys", ...Object.keys(many).slice(0, 10), "and 15 more"],
+    ["Skip 1 key", "verbs/leased"],
+  ]);
+  expect(await accessFindings(page)).toEqual([]);
+  await press("Restore keys");
+  await page.getByText("1 key written").waitFor();
+  expect(await api.values("verbs/")).toEqual({ ...many, "verbs/plain": "old" });
+  await page.context().close();
 });
 
 test("a snapshot is shown by its time and member, and an undo leaves one notice", async () => {
@@ -210,15 +254,15 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
     expect(text).toMatch(origin);
     expect(text).not.toMatch(/\d{8}T\d{6}Z/);
   };
-  await follow("Stored snapshot");
+  await follow(problems.snapshot);
   await press("Continue");
-  await follow("Preview the whole store");
+  await follow("Replace the whole store, including leases");
   await expectOrigin();
   await page.getByText("pending rollbacks are permanently deleted").waitFor();
   await page.getByLabel("Also restore users").check();
   await page.locator("#replace-command", { hasText: "--with-users" }).waitFor();
   await page.getByLabel("to confirm").fill("replace");
-  await press("Restore the whole store");
+  await press("Replace the whole store");
   await page.getByText("The whole store was restored").waitFor();
   await expectOrigin();
   await press("Preview undo");
@@ -228,7 +272,7 @@ test("a snapshot is shown by its time and member, and an undo leaves one notice"
   await page.getByText("The restore was undone").waitFor();
   expect(await page.locator("main .notice").count()).toBe(1);
   expect(await api.values("")).toEqual(before);
-  await follow("Restore");
+  await clickThrough(page.locator("nav").getByRole("link", { name: "Restore", exact: true }));
   expect(await page.locator("main .notice").count()).toBe(1);
   await page.getByText("1 earlier restore").click();
   await expectOrigin();

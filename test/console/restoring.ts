@@ -12,16 +12,16 @@ export async function previewFromRow(page: Page): Promise<void> {
   await page.getByRole("heading", { name: "Which keys" }).waitFor();
 }
 
-/** Restores the newest snapshot from its row. "keys" is the page's default, and keeps the keys added since. */
+/** Restores the newest snapshot from its row. "keys" is the page's first choice, and keeps the keys added since. */
 export async function restoreFromRow(page: Page, way: "keys" | "store" = "keys"): Promise<void> {
   await previewFromRow(page);
   if (way === "keys") {
-    await follow(page, "Preview all keys");
+    await clickThrough(page.locator("#methods a").first());
     await send(page, "Restore keys");
     await page.getByText(/keys? written/).waitFor();
   } else {
-    await follow(page, "Preview the whole store");
-    await send(page, "Restore the whole store", { 'Type "replace" to confirm': "replace" });
+    await follow(page, "Replace the whole store, including leases");
+    await send(page, "Replace the whole store", { 'Type "replace" to confirm': "replace" });
     await page.getByText("The whole store was restored").first().waitFor();
   }
 }

@@ -36,7 +36,7 @@ async function put(base: string, key: string, value: string | Uint8Array<ArrayBu
   expect(answer.ok).toBe(true);
 }
 
-test("a snapshot is restored from its row; the choice of keys has the differences, and the safer way as its default", async () => {
+test("a snapshot is restored from its row; the choice of keys has the differences, and the safest way first", async () => {
   const api = new RestoreClient(cluster.members[1]!.clientUrl);
   await api.put({ changed: "old", same: "old" });
   await api.run("/snapshots");
@@ -46,8 +46,12 @@ test("a snapshot is restored from its row; the choice of keys has the difference
   await visit(page, api.url);
   await previewFromRow(page);
   expect(await page.locator("#differences tbody th").allTextContents()).toEqual(["changed", "newer"]);
-  expect(await page.locator("main .primary").allTextContents()).toEqual(["Preview all keys"]);
-  expect(await page.locator(".restore-methods .button + p").count()).toBe(2);
+  expect(await page.locator("#methods a").allTextContents()).toEqual([
+    "Restore all keys, and keep newer keys",
+    "Restore all keys, and delete newer keys",
+    "Replace the whole store, including leases",
+  ]);
+  expect(await page.locator("#methods .deletes").count()).toBe(2);
   await restoreFromRow(page);
   expect(await api.values("")).toEqual({ ...before, newer: "new" });
   await restoreFromRow(page, "store");

@@ -177,9 +177,9 @@ test("backups are scheduled with a retention, one replaces the store, and they a
   await clickThrough(page.locator("tbody button"));
   await comesToSay("main a", "Continue");
   await follow(page, "Continue");
-  await follow(page, "Preview the whole store");
+  await follow(page, "Replace the whole store, including leases");
   await page.fill("#confirmation", "replace");
-  await send(page, "Restore the whole store");
+  await send(page, "Replace the whole store");
   await comesToSay("main a", "Discard the previous state");
   expect(await get("saved")).toBe("backed up");
   await open("/backups/stop");

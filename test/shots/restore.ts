@@ -33,7 +33,10 @@ export async function restore(camera: Camera): Promise<void> {
       "restore-replace": `${opened}/replace`,
     });
     const past = (await api.open({ at: "5" })).replace("/previews", "/ui/restore");
-    await camera.visit(page, server.url, { "restore-history": past, "restore-history-copy": `${past}/copy` });
+    await camera.visit(page, server.url, {
+      "restore-history": past,
+      "restore-history-copy": `${past}/copy?newer=delete`,
+    });
     await page.goto(`${server.url}/ui/protected`);
     await send(page, "Protect prefix", { Prefix: "shop/prices/" });
     await camera.visit(page, server.url, { "restore-blocked": `${opened}/copy?newer=delete` });
@@ -45,7 +48,7 @@ export async function restore(camera: Camera): Promise<void> {
     await camera.visit(page, server.url, { "restore-copied": `${opened}/progress?job=${id}` });
     const typed = { 'Type "replace" to confirm': "replace" };
     await page.goto(`${server.url}${opened}/replace`);
-    await send(page, "Restore the whole store", typed);
+    await send(page, "Replace the whole store", typed);
     await page.getByText("The whole store was restored").waitFor();
     await camera.take("restore-replaced", page);
     await send(page, "Preview undo");
@@ -53,7 +56,7 @@ export async function restore(camera: Camera): Promise<void> {
     await camera.take("restore-undo", page);
     await send(page, "Undo the restore", typed);
     await page.getByText("The restore was undone").waitFor();
-    await follow(page, "Restore");
+    await page.goto(`${server.url}/ui/restore`);
     await page.getByText("Open previews").click();
     await camera.take("restore-undone", page);
     await follow(page, "Discard the previous state");

@@ -75,6 +75,11 @@ const snapshots: Page = {
     const view = services.status.view(request.call);
     return {
       title: "Snapshots",
+      actions: (
+        <LinkButton href="/ui/restore?source=file" icon="upload">
+          Upload and restore a file
+        </LinkButton>
+      ),
       body: (
         <>
           <Unreachable view={view} ids={silent} />

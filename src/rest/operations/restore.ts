@@ -404,10 +404,12 @@ export const restoreOperations: readonly Operation[] = [
         deleteAdded: body.deleteAdded === true,
       } as const;
       if (body.dryRun === true) {
-        const { firstExpired, ...rest } = await previews.forecast(request.path.id, wish);
+        const { groups, withoutLease, rejection } = await previews.forecast(request.path.id, wish);
         return json(200, {
-          ...rest,
-          firstExpired: firstExpired.map((one) => byteField("key", fromBinaryString(one))),
+          expired: groups.expired.count,
+          ...(withoutLease && { withoutLease }),
+          ...(rejection !== undefined && { rejection }),
+          firstExpired: groups.expired.first.map((one) => byteField("key", fromBinaryString(one))),
         });
       }
       const seen = body.revision === undefined ? undefined : Number(body.revision);

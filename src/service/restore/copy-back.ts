@@ -11,6 +11,7 @@ import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import type { JobContext } from "../jobs";
 import { Tally, type Write, writeAll } from "../kv/batches";
 import type { KvService } from "../kv/kv";
+import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { revertOf } from "./revert";
 
 export interface CopyOrder {
@@ -36,12 +37,9 @@ export interface Copied {
   readonly firstConflicts: string[];
 }
 
-/** The predicted result of a copy, for dry runs. */
-export interface CopyForecast extends Pick<Copied, "expired" | "withoutLease"> {
-  /** The first keys that `expired` counts, in key order, as binary strings. */
-  readonly firstExpired: string[];
-  /** Why the copy would be rejected. */
-  readonly rejection?: string | undefined;
+/** The predicted result of a copy, for previews and dry runs. */
+export interface CopyForecast extends Pick<Copied, "withoutLease"> {
+  readonly groups: KeyGroups;
 }
 
 interface CopyParts {
@@ -73,6 +71,7 @@ async function* revertsOf(
       yield {
         name,
         key,
+        existsNow,
         writtenAt,
         revert: await revertOf({ key, old, base }, hasLease, order.kind === "key"),
       };
@@ -81,18 +80,28 @@ async function* revertsOf(
   }
 }
 
-/** Finds the differing keys whose lease has expired. `snapshot` must already have been compared with the store. */
-export async function findExpired(
+/** Finds out what a copy does with each differing key. `snapshot` must already have been compared with the store. */
+export async function forecastCopy(
   parts: Omit<CopyParts, "kv">,
   order: Pick<CopyOrder, "kind" | "name">,
 ): Promise<CopyForecast> {
-  const found: CopyForecast = { expired: 0, firstExpired: [] };
-  for await (const { name, revert } of revertsOf(parts, order)) {
+  const groups = {
+    recreate: emptyGroup(),
+    overwrite: emptyGroup(),
+    newer: emptyGroup(),
+    expired: emptyGroup(),
+  };
+  let dropsLease = false;
+  for await (const { name, existsNow, revert } of revertsOf(parts, order)) {
     if (revert === "expired") {
-      if (found.expired++ < namedExpiredMax) found.firstExpired.push(name);
-    } else if (revert.dropsLease) found.withoutLease = true;
+      if (groups.expired.count++ < namedExpiredMax) groups.expired.first.push(name);
+      continue;
+    }
+    const group = revert.value === undefined ? groups.newer : existsNow ? groups.overwrite : groups.recreate;
+    if (group.count++ < listedKeysMax) group.first.push(name);
+    dropsLease ||= revert.dropsLease;
   }
-  return found;
+  return { groups, ...(dropsLease && { withoutLease: true }) };
 }
 
 /**

@@ -19,7 +19,7 @@ import { waitIn } from "../../base/trace";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import { encodePieces } from "../../storage/encryption/sealed-file";
-import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
+import type { Counts, DifferenceKind, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
@@ -28,7 +28,8 @@ import type { KvService } from "../kv/kv";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import { boundsOf, copyBack, type CopyForecast, type CopyOrder, findExpired } from "./copy-back";
+import { boundsOf, copyBack, type CopyForecast, type CopyOrder, forecastCopy } from "./copy-back";
+import { emptyGroup, type KeyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { DoneRestore, Restored, Restores } from "./restores";
@@ -39,6 +40,12 @@ export type { Counts, Level, LevelRow, RestoredAccess };
 
 type CopyWish = Omit<CopyOrder, "seenRevision">;
 type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** `revision` and `counts` are those of the comparison that the forecast is based on. */
+interface Forecast extends CopyForecast, Pick<Level, "revision" | "counts"> {
+  /** Why the copy would be rejected. */
+  readonly rejection: string | undefined;
+}
 
 /** Writes a snapshot file to `path`. May resolve with warnings. With `facts`, the file is a state database instead. */
 type Fetch = (
@@ -372,18 +379,38 @@ export class Previews {
     );
   }
 
-  /** Predicts from this member's local state whether {@link copy} is rejected, and what it skips. Needs no leader. */
-  async forecast(id: string, wish: CopyWish): Promise<CopyForecast> {
-    const expired = await this.#use(this.#ready(id, wish.name), async (snapshot) => {
+  /** Predicts from this member's local state what {@link copy} does, or why it is rejected. Needs no leader. */
+  async forecast(id: string, wish: CopyWish): Promise<Forecast> {
+    const forecast = await this.#use(this.#ready(id, wish.name), async (snapshot) => {
       await this.#follow(snapshot);
       // This also creates the index of differing keys.
-      await snapshot.level(countsQuery(wish.name));
-      return findExpired({ snapshot, hasLease: this.#hasLease }, wish);
+      const { revision, counts } = await snapshot.level(countsQuery(wish.name));
+      return { revision, counts, ...(await forecastCopy({ snapshot, hasLease: this.#hasLease }, wish)) };
     });
     const rejection = (await this.#lacksKey(id, wish))
       ? missingKeyText
       : await this.#protectionProblem(id, wish);
-    return { ...expired, rejection };
+    return { ...forecast, rejection };
+  }
+
+  /** Predicts what {@link restore} does with the keys. It restores the leases too, so it skips no key. */
+  forecastReplacement(id: string): Promise<{ readonly counts: Counts; readonly groups: KeyGroups }> {
+    return this.#use(this.#ready(id, ""), async (snapshot) => {
+      await this.#follow(snapshot);
+      const { counts } = await snapshot.level(countsQuery(""));
+      const groupOf = async (only: DifferenceKind): Promise<KeyGroup> => {
+        if (counts[only] === 0) return emptyGroup();
+        const { rows } = await snapshot.level({ ...countsQuery(""), only, rowsMax: listedKeysMax });
+        return { count: counts[only], first: rows.map(({ name }) => name) };
+      };
+      const groups = {
+        recreate: await groupOf("deleted"),
+        overwrite: await groupOf("changed"),
+        newer: await groupOf("added"),
+        expired: emptyGroup(),
+      };
+      return { counts, groups };
+    });
   }
 
   async #lacksKey(id: string, { kind, name, deleteAdded }: CopyWish): Promise<boolean> {

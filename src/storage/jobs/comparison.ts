@@ -25,6 +25,8 @@ export interface Counts {
   readonly added: number;
 }
 
+export type DifferenceKind = Exclude<keyof Counts, "same">;
+
 export interface LevelQuery {
   readonly prefix: string;
   /**
@@ -34,6 +36,8 @@ export interface LevelQuery {
   readonly delimiter: string;
   readonly from: string;
   readonly onlyDiffering: boolean;
+  /** Lists only the keys with this kind of difference. The counts still cover all keys. */
+  readonly only?: DifferenceKind;
   readonly rowsMax: number;
 }
 
@@ -65,6 +69,11 @@ export type Bounds = Pick<KeyRange, "low" | "high">;
 
 const pageRows = 512;
 const differs = "old_hash IS NOT new_hash";
+const differsBy: Readonly<Record<DifferenceKind, string>> = {
+  changed: "old_hash <> new_hash",
+  deleted: "new_hash IS NULL",
+  added: "old_hash IS NULL",
+};
 const differingKeys = "keys INDEXED BY differing";
 /** Key counts below this are not cached in `#snapshotCounts`. */
 const rememberedCountMin = 100;
@@ -164,7 +173,7 @@ export class Comparison {
     const then = this.#snapshotCounts.get(id) ?? this.#select<[number]>("count(old_hash)", bounds)[0]![0];
     if (then >= rememberedCountMin) this.#snapshotCounts.set(id, then);
     if (this.#snapshotCounts.size > rememberedCountsMax) this.#snapshotCounts.clear();
-    const columns = "total(old_hash <> new_hash), total(new_hash IS NULL), total(old_hash IS NULL)";
+    const columns = `total(${differsBy.changed}), total(${differsBy.deleted}), total(${differsBy.added})`;
     const [changed, deleted, added] = this.#select<[number, number, number]>(
       columns,
       bounds,
@@ -174,22 +183,22 @@ export class Comparison {
     return { same: then - changed - deleted, changed, deleted, added };
   }
 
-  level({ prefix, delimiter, from, onlyDiffering, rowsMax }: LevelQuery): Level {
+  level({ prefix, delimiter, from, onlyDiffering, only, rowsMax }: LevelQuery): Level {
     // The index of differing keys is created only now. Before the running store was read, every key counted as
     // differing.
     this.#keys.run(`CREATE INDEX IF NOT EXISTS differing ON keys (key, old_hash, new_hash) WHERE ${differs}`);
     const high = prefixEndOf(prefix);
-    const wanted = onlyDiffering ? differs : "coalesce(old_hash, new_hash) IS NOT NULL";
+    const [wanted, table] =
+      only !== undefined
+        ? [`${differs} AND ${differsBy[only]}`, differingKeys]
+        : onlyDiffering
+          ? [differs, differingKeys]
+          : ["coalesce(old_hash, new_hash) IS NOT NULL", "keys"];
     const firstFrom = (low: string | undefined): string | undefined => {
       const [row] =
         low === undefined
           ? []
-          : this.#select<[Uint8Array]>(
-              "key",
-              { low, high },
-              `AND ${wanted} ORDER BY key LIMIT 1`,
-              onlyDiffering ? differingKeys : "keys",
-            );
+          : this.#select<[Uint8Array]>("key", { low, high }, `AND ${wanted} ORDER BY key LIMIT 1`, table);
       return row && toBinaryString(row[0]);
     };
     const rows: LevelRow[] = [];

@@ -10,7 +10,7 @@ import { byteField } from "../../../api/http/byte-fields";
 import { NoticeBox } from "../../components/boxes";
 import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
-import { ChangeTag } from "./difference";
+import { Tag } from "../../components/state";
 import { Amount, Bytes, Commands, Fact, Facts, SizeFact } from "../../components/values";
 
 import { succeeded } from "../../outcome";
@@ -96,6 +96,8 @@ function isOneStep(request: PageRequest, { writes, to }: Work): boolean {
 export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {
   const { created, changed, deleted, same, skipped, first, writes, bytes, revision, forbidden } = plan;
   const work = { ...plan, ...about };
+  // The page says what will happen. "Added" or "Deleted" would read backwards in an undo.
+  const verbs = { new: "Create", changed: skipped > 0 ? "Skip" : "Overwrite", deleted: "Delete" };
   const button = `${about.verb} ${plural(writes.length, "key")}`;
   return {
     title: `${button}?`,
@@ -109,14 +111,9 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
         <RegistryWarning keys={singleWrites(writes.slice(0, 100)).map(({ key }) => key)} />
         <Facts class="key-facts">
           {about.facts}
-          <Fact label="Added">{countOf(created)}</Fact>
-          <Fact
-            label="Changed"
-            help={changed === 0 ? undefined : skipped > 0 ? "will be skipped" : "will be overwritten"}
-          >
-            {countOf(changed)}
-          </Fact>
-          {deleted > 0 && <Fact label="Deleted">{countOf(deleted)}</Fact>}
+          <Fact label="To create">{countOf(created)}</Fact>
+          <Fact label={skipped > 0 ? "To skip" : "To overwrite"}>{countOf(changed)}</Fact>
+          {deleted > 0 && <Fact label="To delete">{countOf(deleted)}</Fact>}
           <Fact label="Unchanged">{countOf(same)}</Fact>
           <SizeFact label="Size" bytes={bytes} />
         </Facts>
@@ -125,7 +122,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
             {first.map(({ key, kind, bytes: valueBytes, value }) => (
               <li>
                 <Bytes of={key} />
-                <ChangeTag kind={kind === "new" ? "created" : kind} />
+                <Tag>{verbs[kind]}</Tag>
                 <Amount of={bytesOf(valueBytes)} />
                 {about.showsValues === true && value !== undefined && (
                   <span class="second-line">

@@ -5,7 +5,7 @@ import { type Preview, scopeOf } from "../../../service/restore/preview";
 import type { Counts, LevelRow } from "../../../service/restore/previews";
 import type { Answer } from "../../../api/http/answer";
 import { Empty, NoticeBox } from "../../components/boxes";
-import { Button, LinkButton, NextPageButton } from "../../components/button";
+import { Button, NextPageButton } from "../../components/button";
 import { Checkbox, QueryForm, TextField } from "../../components/form";
 import { type Column, Table } from "../../components/table";
 import { Bytes } from "../../components/values";
@@ -19,6 +19,7 @@ import { base64Url, parameter, queryBytes } from "../keys/list-url";
 import { keysCommand } from "./commands";
 import { forRoot, parentOf, prefixIn, previewHref, previewOf, sourceText, trailOf } from "./common";
 import { Screen } from "./flow";
+import { Methods } from "./methods";
 
 const rowsMax = 100;
 
@@ -61,7 +62,7 @@ export const browsePage: Page = {
           ))}
           <p class="lead">
             {`This compares ${sourceText(request, preview)} with the current revision, ${revision}. `}
-            Select a prefix or a key to restore only that.
+            <strong>To leave other changes in place, select only the affected prefix or key.</strong>
           </p>
           <div id="differences">
             <QueryForm action={`/restore/${preview.id}`} class="inline filters" role="search">
@@ -94,32 +95,14 @@ export const browsePage: Page = {
               </p>
             )}
           </div>
-          {/* Restoring keys is the default, because it leaves the rest of the store and its clients alone. */}
-          <div class="restore-methods decide">
-            <LinkButton
-              href={previewHref(preview, "/copy", here)}
-              kind="primary"
-              reason={counts.changed + counts.deleted + counts.added === 0 ? "No keys differ" : undefined}
-            >
-              {prefix.length === 0 ? "Preview all keys" : "Preview this prefix"}
-            </LinkButton>
-            <p>Writes the old values back as ordinary changes. History, watches and leases are kept.</p>
-            {isTop && preview.origin.kind !== "history" && (
-              <>
-                <LinkButton href={previewHref(preview, "/replace")}>Preview the whole store</LinkButton>
-                <p>
-                  Replaces all keys and leases in one step. History is compacted, and watches are canceled.
-                </p>
-              </>
-            )}
-          </div>
+          <Methods preview={preview} prefix={prefix} counts={counts} />
         </Screen>
       ),
     };
   },
 };
 
-export function LevelTable({
+function LevelTable({
   preview,
   rows,
   view,
@@ -148,9 +131,9 @@ export function LevelTable({
           names: true,
           cell: (row) => <KeyLink of={fromBinaryString(row.name)} href={hrefOf(row)} />,
         },
-        column("Changed", "changed"),
-        column("Deleted", "deleted"),
-        column("Added", "added"),
+        column("To recreate", "deleted"),
+        column("To overwrite", "changed"),
+        column("Newer", "added"),
         ...(view.unchanged ? [column("Unchanged", "same")] : []),
       ]}
       empty={<Empty title={view.unchanged ? "No keys with this prefix" : "No differences"} />}

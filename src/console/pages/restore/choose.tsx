@@ -1,12 +1,11 @@
 /** @jsxImportSource #console */
-/** The first two steps of a restore: the kind of source, and the restore point within it. */
+/** The first two steps of a restore: what happened, which selects the kind of source, and the restore point. */
 import type { Preview } from "../../../service/restore/preview";
 import { decryptedUpload } from "../../../service/restore/identities";
 import { Problem } from "../../../api/http/problem";
-import { Disclosure, Empty } from "../../components/boxes";
+import { Disclosure, Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, SelectField } from "../../components/form";
-import { Icon } from "../../components/icon";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { bytesOf, written } from "../../../base/text/format";
@@ -16,6 +15,7 @@ import { IdentityField, postedIdentities } from "../identity-field";
 import { keelson } from "../keys/commands";
 import { base64Url, parameter, prefixOf } from "../keys/list-url";
 import { listOf, Unreachable } from "../snapshots";
+import { type Choice, Choices } from "./choices";
 import { flagText } from "./commands";
 import { forRoot, home, postedPrefix, previewHref, previewOf, sourceHref, sourceText } from "./common";
 import { Screen, type SourceForm, StepButtons } from "./flow";
@@ -27,28 +27,54 @@ const formBytesMax = 32 * 1024 ** 2;
 
 const sources = {
   point: {
-    text: "Point in time",
-    help: "A time, a revision or a moment. Use this after a mistake; recent points need no backup.",
-    question: "Which point in time?",
-  },
-  backup: {
-    text: "Backup",
-    help: "A backup in a directory or an S3 bucket, from this cluster or another.",
-    question: "Which backup?",
+    text: "Keys were deleted or changed by mistake",
+    help: "Return them to a point in time before the mistake. A recent point needs no backup.",
+    icon: "history",
+    question: "When were the keys last correct?",
   },
   snapshot: {
-    text: "Stored snapshot",
-    help: "A snapshot that is stored on a member of this cluster.",
+    text: "A planned change failed, and I took a snapshot before it",
+    help: "Restore a snapshot that is stored on a member of this cluster.",
+    icon: "camera",
     question: "Which snapshot?",
   },
+  backup: {
+    text: "The data is lost, and I have backups",
+    help: "Restore a backup of this cluster or another, from a directory or an S3 bucket.",
+    icon: "archive",
+    question: "Which backup?",
+  },
   file: {
-    text: "Snapshot file",
-    help: "A Keelson or etcd snapshot on your computer.",
+    text: "The data is lost, and I have a snapshot file",
+    help: "Upload a Keelson or etcd snapshot from your computer.",
+    icon: "upload",
     question: "Which snapshot file?",
   },
 } as const;
 type SourceKind = keyof typeof sources;
 const sourceKinds = Object.keys(sources) as SourceKind[];
+
+/** Emergencies that bring users to this page, but that a restore in the console does not fix. */
+const otherProblems: readonly Choice[] = [
+  {
+    text: "A member is down or has lost its data",
+    help: "Restart or replace it, and it copies the data from the other members.",
+    icon: "server",
+    href: "/ui/members",
+  },
+  {
+    text: "The cluster has no quorum",
+    help: "Bring the other members back. Overview shows the safest next step.",
+    icon: "unplug",
+    href: "/ui/",
+  },
+  {
+    text: "The database is full",
+    help: "Compact the history, or delete keys. Space shows what fills the database.",
+    icon: "hard-drive",
+    href: "/ui/space",
+  },
+];
 
 export const choosePage: Page = {
   ...forRoot,
@@ -68,20 +94,15 @@ export const choosePage: Page = {
 
 function sourceContent(request: PageRequest, prefix: Uint8Array): PageContent {
   return {
-    title: "What do you want to restore from?",
+    title: "What happened?",
     body: (
-      <Screen step="Source" commands={[keelson(request, 'restore --to-time "5 min ago" --dry-run')]}>
+      <Screen step="Problem" commands={[keelson(request, 'restore --to-time "5 min ago" --dry-run')]}>
         <PreviousStates request={request} />
         <p class="lead">You will see a preview before anything is changed.</p>
-        <ul class="restore-sources">
-          {sourceKinds.map((kind) => (
-            <li>
-              <a href={sourceHref(prefix, kind)}>{sources[kind].text}</a>
-              <p>{sources[kind].help}</p>
-              <Icon name="chevron-right" />
-            </li>
-          ))}
-        </ul>
+        <Choices of={sourceKinds.map((kind) => ({ ...sources[kind], href: sourceHref(prefix, kind) }))} />
+        <Section title="Problems that need no restore">
+          <Choices of={otherProblems} />
+        </Section>
         <Opened request={request} prefix={prefix} />
       </Screen>
     ),

@@ -3,7 +3,6 @@
 import { toBinaryString } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { countsQuery } from "../../../service/restore/previews";
 import { newerKeysText } from "../../../service/restore/wording";
 import type { Answer } from "../../../api/http/answer";
 import { byteField } from "../../../api/http/byte-fields";
@@ -24,21 +23,10 @@ import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-url";
 import { isSame as isSameVersion } from "../../../service/restore/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
-import { LevelTable } from "./browse";
 import { keysCommand } from "./commands";
-import {
-  CountFacts,
-  forRoot,
-  parentOf,
-  prefixIn,
-  previewHref,
-  previewOf,
-  sourceText,
-  trailOf,
-} from "./common";
+import { forRoot, parentOf, prefixIn, previewHref, previewOf, sourceText, trailOf } from "./common";
+import { Effects } from "./effects";
 import { Screen, StepButtons } from "./flow";
-
-const shownKeysMax = 20;
 
 interface Copy {
   readonly kind: "key" | "prefix";
@@ -89,7 +77,7 @@ export const snapshotKeyPage: Page = {
           <p class="lead">
             {isSame
               ? "The value is unchanged."
-              : `The key has been ${now === undefined ? "deleted" : "changed"}. This restores its value from ${sourceText(request, preview)}.`}{" "}
+              : `This will ${now === undefined ? "recreate" : "overwrite"} the key with its value from ${sourceText(request, preview)}.`}{" "}
             {present}
           </p>
           <KeyFacts of={old} />
@@ -160,16 +148,17 @@ export const copyPage: Page = {
   async render(request): Promise<PageContent> {
     const preview = previewOf(request);
     const prefix = prefixIn(request, preview);
-    const query = { ...countsQuery(toBinaryString(prefix)), onlyDiffering: true, rowsMax: shownKeysMax };
-    const { revision, counts, rows, next } = await request.services.previews.level(preview.id, query);
     const here = parameter("prefix", prefix);
-    // Users expect a point-in-time restore to delete newer keys too.
-    const newer = request.query.text("newer") ?? (preview.origin.kind === "history" ? "delete" : "keep");
-    const deleteAdded = newer === "delete";
-    const wish = { kind: "prefix", name: query.prefix, deleteAdded } as const;
-    const { expired, rejection } = await request.services.previews.forecast(preview.id, wish);
+    const deleteAdded = request.query.text("newer") === "delete";
+    const wish = { kind: "prefix", name: toBinaryString(prefix), deleteAdded } as const;
+    const { revision, counts, groups, rejection } = await request.services.previews.forecast(
+      preview.id,
+      wish,
+    );
+    const deleted = deleteAdded ? groups.newer.count : 0;
+    const isEmpty = groups.recreate.count + groups.overwrite.count + deleted === 0;
     const otherHref = previewHref(preview, "/copy", { ...here, newer: deleteAdded ? "keep" : "delete" });
-    const otherText = `${deleteAdded ? "Keep" : "Delete"} the ${plural(counts.added, "newer key")} instead`;
+    const otherText = `${deleteAdded ? "Keep" : "Delete"} the ${plural(groups.newer.count, "newer key")} instead`;
     return {
       title: `Preview: restore ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)}`,
       body: (
@@ -184,30 +173,30 @@ export const copyPage: Page = {
             </NoticeBox>
           )}
           <p class="lead">
-            {`This restores the old value of ${plural(counts.changed + counts.deleted - expired, "key")} from ${sourceText(request, preview)}.`}
-            {expired > 0 && ` It skips ${plural(expired, "key")} whose lease has expired.`}
-            {prefix.length > 0 && " Keys outside this prefix are not changed."}
+            {`The source is ${sourceText(request, preview)}. `}
+            {prefix.length > 0 && "Keys outside this prefix are not changed. "}
+            The restore will:
           </p>
-          <p class="lead">
-            <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
-            {counts.added === 0
-              ? `There are none${prefix.length > 0 ? " under this prefix" : ""}.`
-              : rejection === undefined && <a href={otherHref}>{otherText}</a>}
-          </p>
-          <CountFacts of={counts} />
-          <Section title={next === undefined ? "Differences" : `First ${shownKeysMax} differences`}>
-            <LevelTable preview={preview} rows={rows} view={{ unchanged: false }} />
-          </Section>
+          <Effects preview={preview} of={groups} deletesNewer={deleteAdded} unchanged={counts.same} />
+          {groups.newer.count > 0 && (
+            <p class="lead">
+              <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
+              {rejection === undefined && <a href={otherHref}>{otherText}</a>}
+            </p>
+          )}
           <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
             <Hidden fields={{ prefix64: base64Url(prefix), revision }} />
             {deleteAdded && <input type="hidden" name="delete-added" value="on" />}
             <p class="muted">
               Keys are written in batches, not atomically, and watchers see each write. A key is skipped if it
-              is modified after this preview, or if its lease has expired.
+              is modified after this preview.
             </p>
             <StepButtons back={previewHref(preview, "", here)}>
-              <Button kind="primary" reason={rejection}>
-                Restore keys
+              <Button
+                kind={deleted > 0 ? "danger" : "primary"}
+                reason={rejection ?? (isEmpty ? "There is nothing to restore" : undefined)}
+              >
+                {deleted > 0 ? `Restore, and delete ${plural(deleted, "key")}` : "Restore keys"}
               </Button>
             </StepButtons>
           </Form>

@@ -4,7 +4,7 @@ import { Button, LinkButton } from "../../components/button";
 import { type Command, CommandsSection } from "../../components/values";
 import type { Child, Html } from "../../html";
 
-const steps = ["Source", "Restore point", "Keys", "Preview", "Result"] as const;
+const steps = ["Problem", "Restore point", "Keys", "Preview", "Result"] as const;
 
 export function Screen({
   step,

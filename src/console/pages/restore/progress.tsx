@@ -19,7 +19,7 @@ import { PreviousState, undoable, UndoForm } from "./previous-state";
 
 const words: Readonly<Record<string, { readonly title: string; readonly failed: string }>> = {
   "open snapshot": {
-    title: "Loading the restore point",
+    title: "Restore point",
     failed: "The restore point could not be loaded. Nothing was changed",
   },
   "copy back": {
@@ -40,7 +40,7 @@ export const progressPage: Page = {
     const said = job && words[job.kind];
     if (job === undefined || said === undefined)
       throw new Problem("not-found", "Job not found on this member.", {
-        fix: "Start again on the Restore tab.",
+        fix: "Start again on the Restore page.",
       });
     const { kind } = preview.origin;
     const back = sourceHref(

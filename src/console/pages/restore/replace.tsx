@@ -1,7 +1,6 @@
 /** @jsxImportSource #console */
 /** The preview of restoring the whole store, which is also that of an undo, and the action that replaces the store. */
 import { countOf } from "../../../base/text/format";
-import { countsQuery } from "../../../service/restore/previews";
 import { lostSafeguardsText, newerKeysText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
@@ -13,7 +12,8 @@ import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { curlJson } from "../keys/commands";
 import { restoreCommand } from "./commands";
-import { CountFacts, forRoot, home, previewHref, previewOf, sourceText } from "./common";
+import { forRoot, home, previewHref, previewOf, sourceText } from "./common";
+import { Effects } from "./effects";
 import { Screen, StepButtons } from "./flow";
 
 const confirmation = "replace";
@@ -59,13 +59,13 @@ async function replaceContent(
     throw new Problem("conflict", "The whole store cannot be replaced from retained history.", {
       fix: "Restore all keys instead, or use a backup.",
     });
-  const { counts } = await request.services.previews.level(previewOf(request).id, countsQuery(""));
+  const { counts, groups } = await request.services.previews.forecastReplacement(previewOf(request).id);
   const preview = previewOf(request);
   const facts = preview.facts!;
   const access = (await request.services.previews.access(preview.id))!;
   const now = { ...request.services.restores.present(), keys: counts.same + counts.changed + counts.added };
   const isUndo = preview.origin.kind === "undo";
-  const verb = isUndo ? "Undo the restore" : "Restore the whole store";
+  const verb = isUndo ? "Undo the restore" : "Replace the whole store";
   const commands = [
     replaceCommand(request, withUsers),
     curlJson(request.origin, "POST", `/previews/${preview.id}/restore`, { withUsers }),
@@ -77,13 +77,13 @@ async function replaceContent(
       <Screen step="Preview">
         <p class="lead">
           {`All members replace their keys and leases in one step, with those from ${sourceText(request, preview)}. `}
-          The current state is retained, so you can undo this.
+          The current state is retained, so you can undo this. The restore will:
         </p>
+        <Effects preview={preview} of={groups} deletesNewer unchanged={counts.same} />
         <p class="lead">
           <strong>{newerKeysText(false)}</strong>{" "}
           {isUndo && <a href={previewHref(preview)}>Restore only some keys instead</a>}
         </p>
-        <CountFacts of={counts} />
         <Section title="Effects on clients">
           <ul class="effects">
             <li>

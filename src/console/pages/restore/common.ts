@@ -1,14 +1,9 @@
-/** @jsxImportSource #console */
 /** Helpers shared by the pages that show a snapshot opened for a restore. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { type Preview, scopeOf } from "../../../service/restore/preview";
-import type { Counts } from "../../../service/restore/previews";
 import { isSnapshotName } from "../../../service/snapshots/snapshot-info";
-import { Fact, Facts } from "../../components/values";
-import type { Html } from "../../html";
 import type { PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
-import { countOf } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { formBytes, parameter, prefixOf } from "../keys/list-url";
 import { snapshotOrigin } from "../snapshots";
@@ -62,15 +57,4 @@ export function trailOf(preview: Preview, prefix: Uint8Array): NonNullable<PageC
 /** Describes the `source` of a preview or a restore. For a stored snapshot, that is its file name. */
 export function sourceText(request: PageRequest, { source }: { readonly source: string }): string {
   return isSnapshotName(source) ? `the snapshot ${snapshotOrigin(request, source)}` : source;
-}
-
-export function CountFacts({ of }: { readonly of: Counts }): Html {
-  return (
-    <Facts class="key-facts">
-      <Fact label="Changed since">{countOf(of.changed)}</Fact>
-      <Fact label="Deleted since">{countOf(of.deleted)}</Fact>
-      <Fact label="Added since">{countOf(of.added)}</Fact>
-      <Fact label="Unchanged">{countOf(of.same)}</Fact>
-    </Facts>
-  );
 }

@@ -1,0 +1,77 @@
+/** @jsxImportSource #console */
+/** What a restore will do to the keys, in the verbs of `keelson restore`. */
+import { fromBinaryString } from "../../../base/bytes";
+import { countOf, plural } from "../../../base/text/format";
+import type { KeyGroup, KeyGroups } from "../../../service/restore/key-groups";
+import { listedKeysMax } from "../../../service/restore/key-groups";
+import type { Preview } from "../../../service/restore/preview";
+import { Icon } from "../../components/icon";
+import type { Html } from "../../html";
+import { KeyLink } from "../keys/links";
+import { keyHref, parameter } from "../keys/list-url";
+import { previewHref } from "./common";
+
+const verbs = {
+  Recreate: { icon: "plus", help: "Deleted since the restore point" },
+  Overwrite: { icon: "pencil", help: "Changed since the restore point" },
+  Delete: { icon: "trash-2", help: "Created after the restore point" },
+  Keep: { icon: "check", help: "Created after the restore point" },
+  Skip: { icon: "minus", help: "Lease expired. To restore such a key without its lease, select it." },
+} as const;
+type Verb = keyof typeof verbs;
+
+/** Lists each verb that applies, with its first keys. `unchanged` is the number of keys that do not differ. */
+export function Effects(props: {
+  readonly preview: Preview;
+  readonly of: KeyGroups;
+  readonly deletesNewer: boolean;
+  readonly unchanged: number;
+}): Html {
+  const { preview, of, deletesNewer, unchanged } = props;
+  const groups: (readonly [Verb, KeyGroup])[] = [
+    ["Recreate", of.recreate],
+    ["Overwrite", of.overwrite],
+    [deletesNewer ? "Delete" : "Keep", of.newer],
+    ["Skip", of.expired],
+  ];
+  const applying = groups.filter(([, { count }]) => count > 0);
+  return (
+    <div class="restore-effects">
+      {applying.map(([verb, group]) => (
+        <Effect preview={preview} verb={verb} of={group} />
+      ))}
+      <p class="muted">
+        {applying.length === 0
+          ? "No keys differ from the restore point."
+          : `Unchanged: ${plural(unchanged, "key")}.`}
+      </p>
+    </div>
+  );
+}
+
+function Effect(props: { readonly preview: Preview; readonly verb: Verb; readonly of: KeyGroup }): Html {
+  const { preview, verb, of } = props;
+  const keys = of.first.slice(0, listedKeysMax).map(fromBinaryString);
+  // A newer key has no old value to show.
+  const hrefOf = (key: Uint8Array): string =>
+    verb === "Delete" || verb === "Keep" ? keyHref(key) : previewHref(preview, "/key", parameter("k", key));
+  return (
+    <section data-verb={verb}>
+      <header>
+        <h2>
+          <Icon name={verbs[verb].icon} />
+          {`${verb} ${plural(of.count, "key")}`}
+        </h2>
+        <p class="muted">{verbs[verb].help}</p>
+      </header>
+      <ul>
+        {keys.map((key) => (
+          <li>
+            <KeyLink of={key} href={hrefOf(key)} />
+          </li>
+        ))}
+        {of.count > keys.length && <li class="muted">{`and ${countOf(of.count - keys.length)} more`}</li>}
+      </ul>
+    </section>
+  );
+}
