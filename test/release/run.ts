@@ -1,5 +1,5 @@
 /**
- * `bun test/release/run.ts EXECUTABLE` runs the README's first steps with a release's executable, and then the
+ * `bun test/release/run.ts EXECUTABLE` runs the quick start's first steps with a release's executable, and then the
  * commands that depend most on the platform's SQLite and C library. It needs bash, curl and the default ports.
  */
 import { readFileSync, symlinkSync } from "node:fs";
@@ -7,7 +7,7 @@ import { join, resolve } from "node:path";
 import { keelsonVersion } from "../../src/base/version";
 import { scriptOf, stepsOf, undocumentedOutputs } from "../tools/documented-output";
 import { runToEnd } from "../tools/install";
-import { manualBlock } from "../tools/manual";
+import { markedBlocks } from "../tools/manual";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
@@ -53,11 +53,13 @@ async function runWithMember(flags: string[], signal: "SIGINT" | "SIGKILL", bloc
   }
 }
 
+const firstKey = markedBlocks("web/docs/quick-start.md").find(({ mark }) => mark === "tour")!.text;
+
 run(`keelson --version  # → ${keelsonVersion}`);
 await runWithMember(
   [],
   "SIGKILL",
-  `${manualBlock("readme: first key")}
+  `${firstKey}
    curl -sL -H 'Accept: text/html' http://127.0.0.1:2379  # → Overview`,
 );
 await runWithMember(

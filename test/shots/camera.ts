@@ -83,9 +83,9 @@ export class Camera {
     await page.setViewportSize({ width: 1_440, height: 900 });
   }
 
-  /** A picture for the manual, in the ratio that its style sheet expects. A palette keeps the executable small. */
-  async picture(name: string, page: Page): Promise<void> {
-    await page.setViewportSize({ width: 1_200, height: 710 });
+  /** A picture for the manual, whose style sheet expects the default size. A palette keeps the executable small. */
+  async picture(name: string, page: Page, size = { width: 1_200, height: 710 }): Promise<void> {
+    await page.setViewportSize(size);
     await page.emulateMedia({ colorScheme: "light", reducedMotion: "reduce" });
     await page.locator("#connection[data-state=live]").waitFor();
     await page.locator(".strip-verdict", { hasText: "Healthy" }).waitFor();

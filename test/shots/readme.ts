@@ -10,6 +10,14 @@ import type { Camera } from "./camera";
 /** Long enough for the sparklines to fill, and for the slow requests of the startup to leave the figures. */
 const runningMs = 330_000;
 
+const deployment = "/registry/deployments/shop/checkout";
+
+/** Makes the kind of change that one searches the history for. */
+async function misconfigure(api: RestoreClient): Promise<void> {
+  const value = (await api.values(deployment))[deployment]!;
+  await api.put({ [deployment]: value.replace('"memory":"512Mi"', '"memory":"51Mi"') });
+}
+
 export async function readme(camera: Camera): Promise<void> {
   const cluster = new DemoCluster([], process.env, ["db-1", "db-2", "db-3"]);
   const workload = new Workload(cluster, console.error);
@@ -28,8 +36,12 @@ export async function readme(camera: Camera): Promise<void> {
     await api.put({ "config/log-level": "debug", "config/database/port": "5433" });
     await api.ok("DELETE", "/kv/config/database/host");
     const preview = (await api.open({ at: "before-deploy" })).replace("/previews", "/ui/restore");
-    await page.goto(`${url}${preview}/copy?prefix=config/`);
+    await page.goto(`${url}${preview}/copy?prefix=config/&newer=delete`);
     await camera.picture("restore", page);
+    workload.stop();
+    await misconfigure(api);
+    await page.goto(`${url}/ui/key/history?k=${deployment}`);
+    await camera.picture("history", page, { width: 1_440, height: 760 });
     await page.context().close();
   } finally {
     workload.stop();

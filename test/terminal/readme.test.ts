@@ -62,16 +62,20 @@ test("the README's commands work in a fresh clone", async () => {
   for (const file of files.filter((one) => one !== "" && existsSync(join(repositoryDir, one))))
     cpSync(join(repositoryDir, file), join(clone, file));
   // The installation needs the registry, so it runs before the network is isolated.
-  const [install, start] = manualBlock("readme: start").split(" && ");
+  const [install, start] = manualBlock("readme: start").split("\n")[0]!.split(" && ");
+  const [exportEndpoint, ...undo] = manualBlock("readme: undo").trim().split("\n");
   const quietly = ["npm_config_prefer_offline=true", "npm_config_audit=false"];
   runToEnd(["env", ...quietly, "sh", "-c", install!], { cwd: clone });
   ensureDebianProgram("curl");
   await runIsolated(clone, `${dirname(which("npm")!)}:/usr/bin:/bin`, [
     `serve ${quoted(start!)} "ready to serve client requests"`,
-    ...checksOf(manualBlock("readme: first key")),
     `answers "curl -sL -H 'Accept: text/html' http://127.0.0.1:2379" Overview`,
     "interrupt",
     "test -d default.keelson",
+    `serve ${quoted(manualBlock("readme: demo"))} KEELSON_ENDPOINTS`,
+    exportEndpoint!,
+    ...checksOf(undo.join("\n")),
+    "interrupt",
   ]);
 });
 
@@ -83,7 +87,8 @@ test("the README's other commands are the build and test scripts", () => {
   const others = lines
     .filter((line) => !run.has(line))
     .map((line) => /npm (?!ci)(?:run )?(\S+)/.exec(line)?.[1]);
-  expect(others).toEqual(["build", "test", "test:ci", "test:full", "conformance"]);
+  expect(manualBlock("readme: start")).toMatch(/^npm test /m);
+  expect(others).toEqual(["build", "test:ci", "test:full", "conformance"]);
   expect(scripts).toContainKeys(["build", "test", "test:ci", "test:full", "conformance"]);
 });
 
