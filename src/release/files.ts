@@ -8,6 +8,7 @@ import {
   checkBuildRecord,
   checkTag,
   executableName,
+  optionalTargets,
   ReleaseError,
   releaseNotes,
   releaseTargets,
@@ -27,12 +28,31 @@ function sbom(): string {
   return `${JSON.stringify(document, undefined, 2)}\n`;
 }
 
-function checkedExecutable(directory: string, target: string): { name: string; bytes: Buffer } {
+interface Executable {
+  readonly target: string;
+  readonly name: string;
+  readonly bytes: Buffer;
+}
+
+function checkedExecutable(directory: string, target: string): Executable {
   const name = executableName(keelsonVersion, target);
   const bytes = readInput(directory, name);
   const record = readInput(directory, `${name}.txt`).toString();
   checkBuildRecord(record, keelsonVersion, target, Bun.SHA256.hash(bytes, "hex"));
-  return { name, bytes };
+  return { target, name, bytes };
+}
+
+/** Omits an optional executable that is missing or fails the check. */
+function availableExecutables(directory: string): Executable[] {
+  return releaseTargets.flatMap((target) => {
+    try {
+      return [checkedExecutable(directory, target)];
+    } catch (error) {
+      if (!(error instanceof ReleaseError) || !optionalTargets.includes(target)) throw error;
+      process.stderr.write(`release: warning: omitting ${target}: ${error.message}\n`);
+      return [];
+    }
+  });
 }
 
 runScript(() => {
@@ -42,23 +62,24 @@ runScript(() => {
       "repository-url": { type: "string" },
       from: { type: "string", default: "dist/executables" },
       out: { type: "string", default: "dist/release" },
-      target: { type: "string", multiple: true, default: [...releaseTargets] },
+      target: { type: "string", multiple: true },
     },
   });
   checkTag(required("--tag", values.tag), keelsonVersion);
-  const template = readFileSync(join(import.meta.dir, "notes.md"), "utf8");
-  const notes = releaseNotes(
-    template,
-    keelsonVersion,
-    required("--repository-url", values["repository-url"]),
-  );
+  const repositoryUrl = required("--repository-url", values["repository-url"]);
 
   const out = resolve(repositoryDirectory, values.out);
   mkdirSync(out, { recursive: true });
   // Everything in the folder is published.
   if (readdirSync(out).length > 0) throw new ReleaseError(`${out} is not empty: remove it, or pass --out`);
 
-  const executables = values.target.map((target) => checkedExecutable(values.from, target));
+  const executables =
+    values.target?.map((target) => checkedExecutable(values.from, target)) ??
+    availableExecutables(values.from);
+  const template = readFileSync(join(import.meta.dir, "notes.md"), "utf8");
+  const targets = executables.map(({ target }) => target);
+  const notes = releaseNotes(template, keelsonVersion, repositoryUrl, targets);
+
   for (const { name, bytes } of executables) writeFileSync(join(out, name), bytes, { mode: 0o755 });
   writeFileSync(join(out, `keelson-${keelsonVersion}.cdx.json`), sbom());
   writeNotices(out);

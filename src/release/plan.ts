@@ -9,6 +9,9 @@ export class ReleaseError extends Error {
 /** Without darwin-x64: compiling invalidates the signature of Bun's runtime, and Bun signs only arm64 files again. */
 export const releaseTargets = ["linux-x64", "linux-arm64", "darwin-arm64"] as const;
 
+/** Production clusters and the images run on Linux, so a failure on macOS must not delay a release. */
+export const optionalTargets: readonly string[] = ["darwin-arm64"];
+
 export function executableName(version: string, target: string): string {
   return `keelson-${version}-${target}`;
 }
@@ -40,8 +43,16 @@ export function checkBuildRecord(record: string, version: string, target: string
     );
 }
 
-/** Fills in the `template` of the release notes. Only the workflow knows where a release is published. */
-export function releaseNotes(template: string, version: string, repositoryUrl: string): string {
+/**
+ * Fills in the `template` of the release notes. Only the workflow knows where a release is published, and which `targets`
+ * have an executable.
+ */
+export function releaseNotes(
+  template: string,
+  version: string,
+  repositoryUrl: string,
+  targets: readonly string[],
+): string {
   if (!template.startsWith(`## What is new in ${version}\n`))
     throw new ReleaseError(`src/release/notes.md must begin with what is new in ${version}`);
   if (!URL.canParse(repositoryUrl)) throw new ReleaseError("--repository-url is not a URL");
@@ -50,7 +61,11 @@ export function releaseNotes(template: string, version: string, repositoryUrl: s
     ({ name, tag }) => `${name}:${tag}`,
   );
   const downloads = `${repositoryUrl}/releases/download/v${version}`;
-  const values = new Map(Object.entries({ version, repository, image, etcdImage, downloads }));
+  const platforms = {
+    target: targets[0],
+    targets: new Intl.ListFormat("en").format(targets.map((target) => `\`${target}\``)),
+  };
+  const values = new Map(Object.entries({ version, repository, image, etcdImage, downloads, ...platforms }));
   return template
     .replaceAll("](../../", `](${repositoryUrl}/blob/v${version}/`)
     .replaceAll(/\{(\w+)\}/g, (text, name: string) => values.get(name) ?? text);

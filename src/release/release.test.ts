@@ -17,7 +17,7 @@ import { dependencies } from "../../package.json";
 import { pageText } from "../../test/tools/manual";
 import { newestLevel } from "../base/feature-level";
 import { etcdLevel, keelsonVersion } from "../base/version";
-import { checkBuildRecord, executableName, releaseNotes } from "./plan";
+import { checkBuildRecord, executableName, releaseNotes, releaseTargets } from "./plan";
 
 const folder = mkdtempSync(join(tmpdir(), "keelson-release-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -31,7 +31,8 @@ function script(name: string, ...flags: string[]) {
 }
 
 const template = readFileSync(join(import.meta.dir, "notes.md"), "utf8");
-const notesOf = (version: string) => releaseNotes(template, version, "https://example.com/Acme/keelson");
+const notesOf = (version: string) =>
+  releaseNotes(template, version, "https://example.com/Acme/keelson", releaseTargets);
 
 test("the notes say what is new, and then how to install the published files and images", () => {
   const notes = notesOf(keelsonVersion);
@@ -135,6 +136,60 @@ slowTest(
     });
   },
 );
+
+/** Runs `files.ts` on placeholders for all executables, after `change` has altered the files of one target. */
+function releaseWith(changed: string, change: (executable: string) => void) {
+  const from = mkdtempSync(join(folder, "executables-"));
+  for (const each of releaseTargets) {
+    const name = executableName(keelsonVersion, each);
+    const version = `keelson Version: ${keelsonVersion}\nOS/Arch: ${each.replace("-", "/")}\nCompiler: AOT\n`;
+    writeFileSync(join(from, name), name);
+    writeFileSync(join(from, `${name}.txt`), `${version}${Bun.SHA256.hash(name, "hex")}  ${name}\n`);
+  }
+  change(join(from, executableName(keelsonVersion, changed)));
+  const out = join(from, "out");
+  return { out, ...script("files.ts", tag, repositoryUrl, `--from=${from}`, `--out=${out}`) };
+}
+
+/** The targets that the folder, the checksums and the notes name. */
+function namedTargets(out: string): (readonly string[])[] {
+  const texts = ["SHA256SUMS", "NOTES.md"].map((name) => readFileSync(join(out, name), "utf8"));
+  return [readdirSync(out).join(), ...texts].map((text) =>
+    releaseTargets.filter((each) => text.includes(each)),
+  );
+}
+
+slowTest("a release has all executables that passed their first steps", () => {
+  const { out, code } = releaseWith("darwin-arm64", () => {});
+  expect(code).toBe(0);
+  expect(namedTargets(out)).toEqual([releaseTargets, releaseTargets, releaseTargets]);
+});
+
+const linuxTargets = ["linux-x64", "linux-arm64"];
+
+for (const [problem, change] of Object.entries<(executable: string) => void>({
+  "is missing": (executable) => ["", ".txt"].forEach((suffix) => rmSync(executable + suffix)),
+  "failed its first steps": (executable) => rmSync(`${executable}.txt`),
+  "is truncated": (executable) => writeFileSync(executable, ""),
+})) {
+  slowTest(`a macOS executable that ${problem} is omitted from the files, checksums and notes`, () => {
+    const { out, code, errors } = releaseWith("darwin-arm64", change);
+    expect([code, errors]).toEqual([0, expect.stringContaining("warning: omitting darwin-arm64")]);
+    expect(namedTargets(out)).toEqual([linuxTargets, linuxTargets, linuxTargets]);
+  });
+
+  slowTest(`a Linux executable that ${problem} stops the release`, () => {
+    for (const linux of linuxTargets) {
+      const { out, code, errors } = releaseWith(linux, change);
+      expect([code, errors, readdirSync(out)]).toEqual([2, expect.stringContaining(linux), []]);
+    }
+  });
+}
+
+test("a target that is requested with --target is not optional", () => {
+  const flags = [`--from=${folder}`, `--out=${folder}/requested`, "--target=darwin-arm64"];
+  expect(script("files.ts", tag, repositoryUrl, ...flags)).toMatchObject({ code: 2 });
+});
 
 test("the notices have the license of each dependency, of the libraries in Bun, and of the fonts and icons", () => {
   const out = join(folder, "notices");
