@@ -4,12 +4,11 @@ name: Release
 on:
   push:
     tags: ["v*"]
+  # A rehearsal, which publishes nothing.
+  workflow_dispatch:
 
 permissions:
   contents: read
-
-env:
-  TAG: ${{ github.ref_name }}
 
 jobs:
   test:
@@ -18,41 +17,31 @@ jobs:
   full:
     uses: ./.github/workflows/full.yml
 
-  # The AOT compiler cannot cross-compile, so each platform builds its own executable.
-  build:
+  linux:
     strategy:
       fail-fast: false
       matrix:
         include:
           - { target: linux-x64, runner: ubuntu-24.04 }
           - { target: linux-arm64, runner: ubuntu-24.04-arm }
-          - { target: darwin-arm64, runner: macos-15 }
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
-          package-manager-cache: false
-      - run: npm ci
-      - name: Build the executable, and run the README's first steps
-        run: |
-          executable="dist/executables/keelson-${TAG#v}-${{ matrix.target }}"
-          npm run build -- --outfile "$executable"
-          npx bun test/release/run.ts "$executable"
-          "$executable" --version | cat - "$executable.sha256" > "$executable.txt"
-      - uses: actions/upload-artifact@v4
-        with:
-          name: executable-${{ matrix.target }}
-          path: dist/executables
+    uses: ./.github/workflows/executable.yml
+    with:
+      target: ${{ matrix.target }}
+      runner: ${{ matrix.runner }}
+
+  # No job needs this one. A job can wait 24 hours for a runner, and timeout-minutes does not limit that wait.
+  macos:
+    uses: ./.github/workflows/executable.yml
+    with:
+      target: darwin-arm64
+      runner: macos-15
 
   files:
-    needs: build
+    # Waiting for the tests gives macOS time to finish. Their result matters only for publishing.
+    needs: [test, full, linux]
+    if: ${{ !cancelled() && needs.linux.result == 'success' }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -62,19 +51,42 @@ jobs:
           node-version: 22
           package-manager-cache: false
       - run: npm ci
+      - name: Choose the tag
+        run: |
+          tag=$GITHUB_REF_NAME
+          if [ "$GITHUB_EVENT_NAME" != push ]; then tag=v$(node -p 'require("./package.json").version'); fi
+          echo "TAG=$tag" >> "$GITHUB_ENV"
       - uses: actions/download-artifact@v5
         with:
-          pattern: executable-*
+          pattern: executable-linux-*
           merge-multiple: true
           path: dist/executables
-      - run: npm run release:files -- --tag "$TAG" --repository-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+      - name: Download the macOS executable, if there is one
+        uses: actions/download-artifact@v5
+        continue-on-error: true
+        with:
+          name: executable-darwin-arm64
+          path: dist/executables
+      - name: Collect the files
+        run: |
+          npm run release:files -- --tag "$TAG" --repository-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+          cat dist/release/NOTES.md >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@v4
         with:
           name: release
           path: dist/release
+          # Repeating a failed test also repeats this job.
+          overwrite: true
 
+      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-buildx-action@v3
+      - name: Build the images without pushing them
+        run: npm run release:images -- --tag "$TAG" --repository "ghcr.io/$GITHUB_REPOSITORY"
+
+  # The only job with write permissions. A manual run skips it, even on a tag.
   publish:
     needs: [test, full, files]
+    if: github.event_name == 'push'
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:
@@ -82,6 +94,8 @@ jobs:
       contents: write
       id-token: write
       packages: write
+    env:
+      TAG: ${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v5
         with:
