@@ -15,6 +15,7 @@ export const slowUnitPaths: readonly string[] = [
   "test/fixtures/released",
   "test/fixtures/safeguards",
   "test/fixtures/snapshot-readers",
+  "test/fixtures/standby",
 
   // These start whole servers, Workers or processes, each of which loads the sources again.
   "src/backup/import-backup",
