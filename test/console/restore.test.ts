@@ -168,7 +168,7 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   expect(await page.locator("main :is(input, select, table):visible").count()).toBe(0);
   await follow(problems.point);
   expect(await stepOn(page)).toBe("Restore point");
-  expect(await page.locator("main :is(input, select, table):visible").count()).toBe(1);
+  expect(await page.locator("main :is(input, select, table):not(#deletions *):visible").count()).toBe(1);
   await page.getByLabel("Restore to").fill("1 d ago");
   await page.getByText("More options").click();
   await page.getByLabel("Prefix").fill("past/");
@@ -187,6 +187,36 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
     "past/a": "old",
     other: "later",
   });
+  await page.context().close();
+});
+
+test("a deletion is undone without knowing its time, and later writes elsewhere are kept", async () => {
+  const settings = Object.fromEntries([1, 2, 3, 4, 5, 6].map((at) => [`config/shop/setting-${at}`, "set"]));
+  await api.put({ ...settings, "orders/1": "open", "orders/2": "open" });
+  await api.ok("DELETE", "/keys?prefix=config/shop/");
+  await api.put({ "orders/1": "paid" });
+  await api.ok("DELETE", "/kv/orders/2");
+  const { page, follow, press } = await newPage(true);
+  await follow(problems.point);
+  const rows = page.locator("#deletions tbody tr");
+  expect(await rows.nth(0).innerText()).toMatch(/^config\/shop\/\s+6\s/);
+  expect(await rows.nth(1).innerText()).toMatch(/^orders\/2\s+1\s/);
+  expect(await accessFindings(page)).toEqual([]);
+  await press("Select");
+  await follow("Restore config/shop/");
+  await press("Restore keys");
+  await page.getByText("6 keys written").waitFor();
+  expect(await api.values("config/")).toEqual(settings);
+  expect(await api.values("orders/")).toEqual({ "orders/1": "paid" });
+  const result = page.url();
+  await visit(page, `${api.url}/ui/restore?source=point`);
+  expect(await page.innerText("#deletions")).not.toContain("config/shop/");
+
+  await api.put({ "config/shop/later": "kept" });
+  await visit(page, result);
+  await follow("Review or undo the changes");
+  await press("Undo all");
+  expect(await page.locator(".first-keys .tag").allTextContents()).toEqual(Array(6).fill("Delete"));
   await page.context().close();
 });
 

@@ -24,6 +24,7 @@ import { IdentityField } from "../identity-field";
 import { base64Url, parameter } from "../keys/list-url";
 import { flagText } from "./commands";
 import { sourceHref } from "./common";
+import { recentDeletions } from "./deletions";
 import { type SourceForm, StepButtons } from "./flow";
 
 /** The values of a rejected form and its error, for showing it again. */
@@ -68,7 +69,10 @@ export async function archiveSource(
   const isInvalid = rejected !== undefined || (from !== undefined && errorOf(listing) !== undefined);
   const [flags, form] =
     kind === "point"
-      ? ['--to-time "5 min ago"', <PointForm {...sources} />]
+      ? [
+          '--to-time "5 min ago"',
+          <PointForm sources={sources} deletions={await recentDeletions(request, asked.prefix)} />,
+        ]
       : [sources.destination && "--latest", <BackupForm {...sources} />];
   return { form, command: flags && [flags, ...flagText("from", from)].join(" "), isInvalid };
 }
@@ -84,7 +88,7 @@ function problemsOf({ rejected, listing }: Sources) {
   };
 }
 
-function PointForm(sources: Sources): Html {
+function PointForm({ sources, deletions }: { readonly sources: Sources; readonly deletions: Html }): Html {
   const { request, prefix, from, scheduled, rejected } = sources;
   const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
   const listing = listingOf(sources.listing);
@@ -154,6 +158,7 @@ function PointForm(sources: Sources): Html {
         </Disclosure>
         <StepButtons back={sourceHref(prefix)} />
       </Form>
+      {deletions}
       <Disclosure summary="Restorable time ranges" open={problem !== undefined} class="section">
         <p class="lead muted">
           {`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} `}
