@@ -1,7 +1,7 @@
 /** Plans the writes of an import, copy, rename or undo by comparing them with the store. */
 import { pacer } from "../api/pacer";
 import type { QuotaError } from "../base/errors";
-import { bytesOf, written } from "../base/text/format";
+import { bytesOf, plural, written } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { singleWrites, sizeOf, type Write } from "../service/kv/batches";
 import { Problem } from "../api/http/problem";
@@ -30,6 +30,8 @@ export interface WritePlan {
   readonly skipped: number;
   /** Number of keys that differ but are not written, because they changed after `unchangedSince`. */
   readonly conflicts: number;
+  /** Number of keys with a lease that are overwritten without one, as a put without a lease does. */
+  readonly detached: number;
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
   readonly writes: readonly Write[];
@@ -73,7 +75,7 @@ export async function planWrites(
       { fix: "Repeat the preview." },
     );
   }
-  let [created, changed, same, skipped, conflicts, bytes, deleted] = [0, 0, 0, 0, 0, 0, 0];
+  let [created, changed, same, skipped, conflicts, bytes, deleted, detached] = [0, 0, 0, 0, 0, 0, 0, 0];
   const may = access.services.rights.of(access.call);
   let forbidden: Uint8Array | undefined;
   const pace = pacer();
@@ -106,6 +108,7 @@ export async function planWrites(
         skipped++;
         continue;
       }
+      if (kind === "changed" && dropsLease(kv, wanted)) detached++;
     }
     bytes += key.length + (value?.length ?? 0);
     if (bytes > planBytesMax) {
@@ -133,12 +136,24 @@ export async function planWrites(
     same,
     skipped,
     conflicts,
+    detached,
     bytes,
     first,
     writes,
     forbidden,
     overQuota,
   };
+}
+
+function dropsLease(current: { readonly lease: bigint } | undefined, { lease = 0n }: Wanted): boolean {
+  return (current?.lease ?? 0n) !== 0n && lease === 0n;
+}
+
+/** What a preview says about effects that its list of keys does not show. */
+export function planWarnings({ detached }: WritePlan): string[] {
+  return detached === 0
+    ? []
+    : [`Overwriting removes the lease of ${plural(detached, "key")}, which will then not expire.`];
 }
 
 /**

@@ -33,6 +33,7 @@ test("one user's plans evict only that user's plans", () => {
     deleted: 0,
     skipped: 0,
     conflicts: 0,
+    detached: 0,
     bytes: 0,
   };
   const plan = {

@@ -84,6 +84,16 @@ Dry run: 2 keys would be written.
   expect(await stored("web/db/host")).toEqual(["web/db/host=new"]);
 });
 
+test("the preview warns if an overwrite removes a lease", async () => {
+  const lease = at((await follower.ask("POST", "/leases", { body: { ttl: 600 } })).json, "id");
+  await put(`leased/a?lease=${lease}`, "old");
+  const words = [saved("leased.yaml", "leased/a: new\n"), "--dry-run"];
+  expect((await keelson("import", words)).error).toBe("");
+  expect((await keelson("import", [...words, "--overwrite"])).error).toContain(
+    "Warning: Overwriting removes the lease of 1 key",
+  );
+});
+
 test("piped input is imported only with --yes", async () => {
   const run = (...flags: string[]) =>
     Bun.spawn([...keelsonCommand(), "import", "-", `--endpoints=${follower.url}`, ...flags], {

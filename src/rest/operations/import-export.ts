@@ -18,7 +18,7 @@ import { planImport } from "../../bulk/import-plan";
 import { kubernetesPart, type ServiceAccess } from "../../bulk/store";
 import { selectedKeys } from "../../bulk/selection";
 import { startWriteJob } from "../../bulk/write-job";
-import type { WritePlan } from "../../bulk/write-plan";
+import { planWarnings, type WritePlan } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { filterOf } from "../../service/browse/key-search";
 import { type Answer, json } from "../../api/http/answer";
@@ -62,7 +62,9 @@ const ImportShape = named("ImportResult", {
   dryRun: Type.Boolean(),
   format: oneOf(importFormats),
   encoding: Type.String(),
-  warnings: field.texts("Parts of the file that may not have been read as intended."),
+  warnings: field.texts(
+    "Parts of the file that may not have been read as intended, and leases that an overwrite removes.",
+  ),
   revision: Decimal,
   keys: field.integer("The number of keys in the file."),
   added: field.integer("Keys that do not exist yet."),
@@ -173,7 +175,7 @@ async function runImport(
   const result: ImportJson = {
     dryRun,
     ...about,
-    warnings: [...about.warnings],
+    warnings: [...about.warnings, ...planWarnings(plan)],
     revision: String(plan.revision),
     keys,
     added: plan.created,

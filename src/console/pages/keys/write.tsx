@@ -23,7 +23,7 @@ import { startWriteJob } from "../../../bulk/write-job";
 import { singleWrites, txnOf, type Write } from "../../../service/kv/batches";
 import { ctl, curlJson, curlTxn, keelson } from "./commands";
 import { type About, plansOf, type Work } from "./plan";
-import type { WritePlan } from "../../../bulk/write-plan";
+import { planWarnings, type WritePlan } from "../../../bulk/write-plan";
 import { kubernetesPart } from "../../../bulk/store";
 import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confirmations";
 
@@ -105,7 +105,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
     body: (
       <>
         {!about.fresh && <StaleNotice request={request} />}
-        {about.warnings?.map((warning) => (
+        {[...(about.warnings ?? []), ...planWarnings(plan)].map((warning) => (
           <NoticeBox tone="warn" title={warning} />
         ))}
         <RegistryWarning keys={singleWrites(writes.slice(0, 100)).map(({ key }) => key)} />
