@@ -2,6 +2,7 @@
 import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
+import type { CopyResult } from "../../service/restore/copy-back";
 import { lostSafeguardsText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";
@@ -77,11 +78,23 @@ export function changesOf({ counts, deletesAdded }: Plan): number {
   return counts.changed + counts.deleted + (deletesAdded ? counts.added : 0);
 }
 
-/** The command that undoes a restore of keys. It repeats the scope, which may have come from a moment. */
-export function undoCommand({ revision, scope: { kind, name } }: Plan): string {
-  const flag = kind === "key" ? "--only-key" : "--prefix";
-  const scope = name.length === 0 ? "--keys-only" : `${flag} ${argumentOf(name) ?? safe(name)}`;
-  return `keelson restore --to-revision ${safe(revision)} ${scope}`;
+/** How to undo a restore of keys. The command repeats the scope, which may have come from a moment. */
+export function undoLines({ revision, scope }: Plan, result: Partial<CopyResult>): string[] {
+  const { revisionBefore: before, revisionAfter: after } = result;
+  const name = argumentOf(scope.name) ?? safe(scope.name);
+  if (before !== undefined && after !== undefined) {
+    const flags = `--rev ${safe(before)}..${safe(after)}${scope.kind === "prefix" ? " --prefix" : ""}`;
+    // After "--", the user could not append the flags for logging in, so it appears only if the key looks like a flag.
+    const argument = scope.name.toString().startsWith("-") ? `-- ${name}` : name;
+    return ["To undo this, without reverting later writes:", `  keelson ctl restore ${flags} ${argument}`];
+  }
+  // Members of release 0.6.0 and earlier do not report the revisions.
+  const flags =
+    scope.name.length === 0 ? "--keys-only" : `${scope.kind === "key" ? "--only-key" : "--prefix"} ${name}`;
+  return [
+    `To undo this, and all later writes to ${scopeText(scope)}:`,
+    `  keelson restore --to-revision ${safe(revision)} ${flags}`,
+  ];
 }
 
 export function planLines(plan: Plan): string[] {
@@ -102,6 +115,7 @@ export function planLines(plan: Plan): string[] {
     rows,
     plainScreen,
   );
+  const isUnlimited = scope.name.length === 0 && preview.origin !== "undo";
   const namesRevision =
     preview.origin === "history" || preview.origin === "undo" || plan.point === preview.holds!.revision;
   const revision = namesRevision ? "" : ` (revision ${preview.holds!.revision})`;
@@ -123,6 +137,7 @@ export function planLines(plan: Plan): string[] {
     "",
     ...addedKeyLines(plan),
     ...effectLines(plan),
+    ...(isUnlimited ? ["", "This applies to all keys. To restore only some, pass --prefix."] : []),
   ];
 }
 

@@ -6,7 +6,7 @@ import { RestUnreachable } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
-import type { Copied } from "../../service/restore/copy-back";
+import type { Copied, CopyResult } from "../../service/restore/copy-back";
 import { withoutLeaseWarning } from "../../service/restore/revert";
 import { destinationTimeoutMs } from "../backup/common";
 import { base64Of, bytesOf } from "../framework/byte-text";
@@ -22,7 +22,7 @@ import { followJob, type JobOptions, runJob } from "../rest-job";
 import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
-import { changesOf, compare, copyRequestOf, type Plan, planLines, undoCommand, withForecast } from "./plan";
+import { changesOf, compare, copyRequestOf, type Plan, planLines, undoLines, withForecast } from "./plan";
 import { type Scope, scopeText } from "./scope";
 import { type Opening, openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
 
@@ -208,7 +208,7 @@ class Session {
 
   async #copy(plan: Plan): Promise<number> {
     const { scope, revision } = plan;
-    const copied = await this.#start<Copied>("copy", copyRequestOf(plan), {
+    const copied = await this.#start<Copied & Partial<CopyResult>>("copy", copyRequestOf(plan), {
       what: "the restore",
       ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
       checkWith: "--dry-run",
@@ -217,8 +217,7 @@ class Session {
     const skipped = expired + conflicts;
     this.#report(plan, copied, [
       `${skipped === 0 ? `Restored ${scopeText(scope)}` : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
-      "To undo this:",
-      `  ${undoCommand(plan)}`,
+      ...undoLines(plan, copied),
     ]);
     const { say } = this.call;
     if (copied.withoutLease === true) say(`warning: ${withoutLeaseWarning}`);

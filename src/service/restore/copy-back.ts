@@ -37,6 +37,12 @@ export interface Copied {
   readonly firstConflicts: string[];
 }
 
+export interface CopyResult extends Copied {
+  /** The store's revisions before and after the copy. An undo of only this range leaves later writes alone. */
+  readonly revisionBefore: string;
+  readonly revisionAfter: string;
+}
+
 /** The predicted result of a copy, for previews and dry runs. */
 export interface CopyForecast extends Pick<Copied, "withoutLease"> {
   readonly groups: KeyGroups;

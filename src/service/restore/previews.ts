@@ -28,7 +28,14 @@ import type { KvService } from "../kv/kv";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import { boundsOf, copyBack, type CopyForecast, type CopyOrder, forecastCopy } from "./copy-back";
+import {
+  boundsOf,
+  copyBack,
+  type CopyForecast,
+  type CopyOrder,
+  type CopyResult,
+  forecastCopy,
+} from "./copy-back";
 import { emptyGroup, type KeyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
@@ -367,14 +374,16 @@ export class Previews {
     if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision))
       throw failedPrecondition("the store was replaced after the comparison; compare again");
     return jobs.start("copy back", call, (job) =>
-      this.#use(held, async (snapshot) => {
+      this.#use(held, async (snapshot): Promise<CopyResult> => {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
-        return copyBack(
+        const revisionBefore = String(member.state.revision);
+        const copied = await copyBack(
           { snapshot, kv, hasLease: this.#hasLease },
           order,
           order.kind === "key" ? 1 : changed + deleted + added,
           job,
         );
+        return { ...copied, revisionBefore, revisionAfter: String(member.state.revision) };
       }),
     );
   }

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The progress of loading a restore point, and the last step of a restore: its progress and result. */
 import type { JobView } from "../../../service/jobs";
-import type { Copied } from "../../../service/restore/copy-back";
+import type { Copied, CopyResult } from "../../../service/restore/copy-back";
 import type { Restored } from "../../../service/restore/restores";
 import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
@@ -11,6 +11,7 @@ import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { address } from "../../query";
 import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter, prefixOf } from "../keys/list-url";
 import { forRoot, previewHref, previewOf, sourceHref, sourceText } from "./common";
@@ -94,7 +95,8 @@ export const progressPage: Page = {
 function Done({ request, job }: { readonly request: PageRequest; readonly job: JobView }): Html {
   const preview = previewOf(request);
   const isUndo = preview.origin.kind === "undo";
-  const keysHref = previewHref(preview, "", parameter("prefix", prefixOf(request.query)));
+  const here = parameter("prefix", prefixOf(request.query));
+  const keysHref = previewHref(preview, "", here);
   if (job.kind === "restore") {
     const restore = undoable(request).find(({ id }) => id === (job.result as Restored).restore);
     return (
@@ -107,15 +109,23 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
       </NoticeBox>
     );
   }
-  if (job.kind === "copy back")
+  if (job.kind === "copy back") {
+    const result = job.result as CopyResult;
+    const changes = { ...here, from: result.revisionBefore, to: result.revisionAfter };
     return (
       <>
-        <CopyResult of={job.result as Copied} />
-        <LinkButton href={keysHref} icon="git-compare">
-          Compare again
-        </LinkButton>
+        <CopySummary of={result} />
+        <div class="actions">
+          <LinkButton href={address("/ui/keys/compare", changes)} icon="rotate-ccw">
+            Review or undo the changes
+          </LinkButton>
+          <LinkButton href={keysHref} icon="git-compare">
+            Compare again
+          </LinkButton>
+        </div>
       </>
     );
+  }
   // An undo covers the whole store, so it skips the choice of keys.
   return (
     <p data-next-page>
@@ -146,7 +156,7 @@ function stageOf({ done, total }: JobView): string {
   return "Members are loading the snapshot, and writes are paused. The restore can no longer be canceled.";
 }
 
-function CopyResult({ of }: { readonly of: Copied }): Html {
+function CopySummary({ of }: { readonly of: Copied }): Html {
   const title = `${plural(of.written, "key")} written${of.deleted > 0 ? `, ${plural(of.deleted, "key")} deleted` : ""}`;
   return (
     <NoticeBox tone={of.expired + of.conflicts > 0 ? "warn" : "ok"} title={title} role="status">
