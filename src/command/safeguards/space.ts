@@ -125,6 +125,8 @@ function previewLines(preview: CompactionPreviewJson): string[] {
     "After compaction":
       `revision ${safe(revision)}` + (writtenAt === undefined ? "" : `, written at ${timeOf(writtenAt)}`),
     "Space freed": `about ${bytes(compactable.bytes)} in ${plural(compactable.versions, "version")}`,
+    "No longer possible":
+      "reading or restoring older values and deleted keys, except from backups and moments",
     "Watches canceled": count(watchers.watches) + unknown,
     "Older moments": moments.length === 0 ? undefined : `${safe(moments.join(", "))} (${fate})`,
     Warning: warning && safe(warning),

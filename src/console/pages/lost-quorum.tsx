@@ -46,6 +46,7 @@ export function ForcedRecovery({
             ? ["Restart only that member, with --force-new-cluster."]
             : settingSteps(deployment, "force-new-cluster-on", "NAME")),
           "Remove the setting once the cluster accepts writes.",
+          "Restart clients that cache data, such as Kubernetes API servers. They may not notice lost writes.",
         ]}
       />
       <p class="muted">

@@ -286,9 +286,10 @@ const snapshot: Page = {
               of={restoreCommands(request, info)}
             />
             <p class="muted note">
-              For a cluster with several members, run the restore on each member with the same file and the
-              same <code class="nowrap">--initial-cluster</code>. Watches that resume from an old revision are
-              canceled only if you pass <code class="nowrap">--mark-compacted</code>.
+              For a cluster with several members, see{" "}
+              <a href="/ui/help/restore#restore-from-a-snapshot-file">Restore from a snapshot file</a>.
+              Watches that resume from an old revision are canceled only if you pass{" "}
+              <code class="nowrap">--mark-compacted</code>.
             </p>
           </Section>
         </>

@@ -135,7 +135,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The database of {{ $labels.instance }} is near its quota.
-          description: Usage is {{ $value | humanizePercentage }}. Delete unused keys and run keelson space compact now, or raise --quota-backend-bytes.
+          description: Usage is {{ $value | humanizePercentage }}. Find unused keys with keelson space, delete them, and run keelson space compact now. Or raise --quota-backend-bytes.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsonquotaalmostfull
 
       # Repairing a member requires free space for a second copy of the data.

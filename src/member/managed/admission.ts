@@ -156,7 +156,7 @@ function growthObstacle(name: string, facts: AdmissionFacts): Waiting | undefine
   if (taken + (awaited.includes(name) ? 0 : new Set([...ahead, ...awaited]).size) >= record.size) {
     const message =
       `cannot add ${name} because the cluster has reached its intended size of ${record.size}; run ` +
-      `\`keelson scale ${record.size + 1}\`, or remove the member that ${name} replaces`;
+      `\`keelson scale ${record.size + 1}\`, or \`keelson managed replace OLD_MEMBER ${shellQuoted(name)}\` if it replaces a member`;
     return { reason: "no-place", message };
   }
   if (facts.leadingMs < listenMs) return { reason: "busy", message: "a new leader has just been elected" };

@@ -139,7 +139,7 @@ export function recoveryAdvice(deployment: Deployment, survivor: string): string
 }
 
 export function freeSpaceAdvice(deployment: Deployment): string {
-  return `Delete unused keys and run keelson space compact now, or raise ${settingName(deployment, "quota-backend-bytes")}.`;
+  return `Find unused keys with keelson space, delete them, and run keelson space compact now. Or raise ${settingName(deployment, "quota-backend-bytes")}.`;
 }
 
 export function compactionAdvice(deployment: Deployment): string {

@@ -83,8 +83,10 @@ export function downAdvice(
       managed.members.some((place) => place.name === name && place.state === "voter"),
   );
   if (stopped.length === 0) return [];
+  const hasMachines = deployment === "managed" || deployment === "systemd";
+  const ifLost = ` If the machine is lost, run keelson managed replace ${stopped.length === 1 ? named(stopped) : "NAME"} NEW_NAME.`;
   return [
-    `${startAdvice(deployment, stopped)}. A member with lost or damaged data is repaired automatically once it is running.`,
+    `${startAdvice(deployment, stopped)}. A member with lost or damaged data is repaired automatically once it is running.${hasMachines ? ifLost : ""}`,
     ...(managed.isShrinking ? [] : loweredAdvice(managed, deployment, stopped)),
   ];
 }

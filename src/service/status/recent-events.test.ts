@@ -83,7 +83,7 @@ test("repeated stalls are reported once, and elections and snapshots leave marke
     "m1 started",
     "m1 stalled for 600 ms",
     "m1 elected leader (term 3)",
-    "m1 took a snapshot",
+    "m1 took a snapshot or backup",
   ]);
 });
 

@@ -167,7 +167,7 @@ export class RecentEvents {
       tell("muted", `${nameOf(this.self)} installed a snapshot from the leader`, marks.snapshot);
     }
     if (now.snapshotsTaken > before.snapshotsTaken)
-      tell("muted", `${nameOf(this.self)} took a snapshot`, marks.snapshot);
+      tell("muted", `${nameOf(this.self)} took a snapshot or backup`, marks.snapshot);
     const isNews = atMs - this.#toldStall.atMs >= stallPauseMs || now.stallMs >= 2 * this.#toldStall.stallMs;
     if (now.stallMs >= stallWorthTellingMs && isNews) {
       this.#toldStall = { atMs, stallMs: now.stallMs };

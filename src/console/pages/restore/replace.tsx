@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The preview of restoring the whole store, which is also that of an undo, and the action that replaces the store. */
 import { countOf } from "../../../base/text/format";
+import type { Preview } from "../../../service/restore/preview";
 import { lostSafeguardsText, newerKeysText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
@@ -35,6 +36,13 @@ const holdings = [
 
 function holdingText(value: number | boolean): string {
   return typeof value === "number" ? countOf(value) : value ? "Enabled" : "Disabled";
+}
+
+/** What restoring the users means for signing in. */
+function loginText({ facts, keepsAuth }: Preview, isAuthEnabled: boolean): string {
+  if (facts!.authEnabled) return "You will then need a password that was valid when the snapshot was taken.";
+  if (keepsAuth) return "Authentication stays enabled.";
+  return isAuthEnabled ? "This disables authentication." : "";
 }
 
 function AccessList({ title, lines }: { readonly title: string; readonly lines: readonly string[] }): Html {
@@ -98,7 +106,10 @@ async function replaceContent(
               Leases and locks return to their state at the restore point. A newer lock is released even if
               its holder can still renew its lease, so restart the clients that hold locks.
             </li>
-            <li>Members, the backup schedule and protected prefixes are unchanged. {lostSafeguardsText}</li>
+            <li>
+              Members and the backup schedule are unchanged. Protected prefixes stay defined, but their keys
+              are replaced too. {lostSafeguardsText}
+            </li>
           </ul>
         </Section>
         <Table
@@ -121,7 +132,7 @@ async function replaceContent(
         <Form request={request} action={`/restore/${preview.id}/replace`} id="replace" class="decide">
           <input type="hidden" name="fingerprint" value={request.services.previews.fingerprintOf(access)} />
           <Checkbox name="with-users" checked={withUsers}>
-            {`Also restore users and roles, and the issuers for single sign-on. ${facts.authEnabled ? "To sign in, you will need a password that was valid when the snapshot was taken." : preview.keepsAuth ? "Authentication stays enabled." : "Authentication will be disabled."}`}
+            {`Also restore users and roles, and the issuers for single sign-on. ${loginText(preview, now.authEnabled)}`}
           </Checkbox>
           <TextField
             label={`Type "${confirmation}" to confirm`}
