@@ -56,8 +56,9 @@ export function notInEffect(upToDateMembers: readonly string[]): Condition {
 }
 
 export function listsRemovedAccess(access: string): Condition {
-  const text = "The setup file lists access that was removed from the cluster";
-  const remedy = "Remove it from the file too. To grant it again, run keelson apply with the file.";
+  const text =
+    "The setup file lists access that was removed from the cluster, or is withheld after a removal";
+  const remedy = "Remove it from the file too. To grant it, run keelson apply with the file.";
   return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.`, remedy } };
 }
 

@@ -5,7 +5,15 @@ import { rootName } from "../../state/auth/auth-table";
 import type { BaselineEntry } from "../../state/setup";
 import { objectText } from "./diff";
 import type { Access } from "./rules/access";
-import { type Baseline, existence, knownValues, objectIdOf, valueIdOf, valuesOf } from "./rules/baseline";
+import {
+  type Baseline,
+  existence,
+  isGrantId,
+  knownValues,
+  objectIdOf,
+  valueIdOf,
+  valuesOf,
+} from "./rules/baseline";
 import { authenticationOffId, keepsAuthentication } from "./rules/credentials";
 import {
   matchOf,
@@ -129,20 +137,28 @@ export class FileMerge {
       wasDeleted: wasDeletedUnderAnyName(issuer, this.member.state.auth.issuers, this.baseline),
     });
     if (granted === undefined || stored === undefined) return granted;
-    const rules = await this.#keepRestrictions(granted, stored);
+    const known = this.#knownValues(objectIdOf({ ...object, name: stored.name }));
+    const ruleIdOf = (rule: Rule): string => valueIdOf(ruleGrants(this.accessOfUser).textOf(rule));
+    const grantedIds = new Set(granted.map(ruleIdOf));
+    const withholdsNewRule = rulesOf(issuer)
+      .map(ruleIdOf)
+      .some((id) => !known.has(id) && !grantedIds.has(id));
+    const rules = await this.#keepRestrictions(granted, stored, withholdsNewRule);
     // An issuer rule that was added outside the file may name a deleted user. That must not cause the file to be rejected.
     const keptFromCluster = new Set(rules).intersection(new Set(stored.rules));
     for (const { user } of keptFromCluster) this.possiblyAbsentUsers.add(user);
     return rules;
   }
 
-  async #keepRestrictions(granted: Rule[], stored: StoredIssuer): Promise<Rule[]> {
+  /** A withheld new rule may be meant to replace one of the file's own restrictions. With `keepsAll`, those stay too. */
+  async #keepRestrictions(granted: Rule[], stored: StoredIssuer, keepsAll: boolean): Promise<Rule[]> {
     const object = { kind: "issuer", name: stored.name };
     const id = objectIdOf(object);
     if (!this.#knownValues(id).has(existence)) return granted;
     const kind = ruleGrants(this.accessOfUser);
     const identified = await this.#identify(stored.rules, kind);
-    const inCluster = describeClusterRules(identified, valuesOf(this.baseline.get(id)), granted);
+    const previousIds = valuesOf(keepsAll ? undefined : this.baseline.get(id));
+    const inCluster = describeClusterRules(identified, previousIds, granted);
     let rules = granted;
     for (const [position, upper] of inCluster.entries()) {
       const overtaken = overtakenBy(upper, inCluster.slice(position + 1));
@@ -207,7 +223,12 @@ export class FileMerge {
 
     const inCluster = await this.#identify(grants.inCluster!, kind);
     const previousIds = valuesOf(this.baseline.get(storedId));
-    const { granted, withheld, revokedIds } = mergeGrants({ inFile, inCluster, previousIds, knownIds }, kind);
+    const narrowerForms = grants.inCluster!.flatMap((grant) => kind.narrowerFormsOf?.(grant) ?? []);
+    const widenedIds = new Set((await this.#identify(narrowerForms, kind)).map((one) => one.id));
+    const { granted, withheld, revokedIds } = mergeGrants(
+      { inFile, inCluster, previousIds, knownIds: new Set(knownIds.values().filter(isGrantId)), widenedIds },
+      kind,
+    );
     // When an issuer is renamed, record its rules as revoked under the old name. Otherwise, reverting the rename could treat
     // them as removed outside the file, and would not grant them.
     if (storedId !== id) this.revoked.set(storedId, new Set(inCluster.map((one) => one.id)));

@@ -1,4 +1,5 @@
 /** Applies setups to simulated members. Only bcrypt runs in real time. */
+import { create } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
 import { type Caller, nobody, thisMember } from "../../api/caller";
@@ -7,6 +8,7 @@ import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
 import { setupBaselineLevel, setupLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
+import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { storedRecipients, storedSchedule } from "../../state/backup-records";
 import { recordLimits } from "../../state/database/named-records";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
@@ -445,6 +447,8 @@ describe("at member startup", () => {
     ["c:root", "a:none b:web c:root", "d:none c:root", "d:none a:none b:web c:root"],
     ["a:root b:web", "b:web a:root", "a:root b:web", "b:web a:root"],
     ["b:web a:root", "a:root b:web", "b:web a:root", "b:web a:root"],
+    ["a:root c:web", "c:web", "a:web c:web", "c:web"],
+    ["a:root b:web c:root", "b:web c:root", "d:web c:root", "b:web c:root"],
     ["c:none b:web a:root", "c:none b:web a:root", "a:root b:web", "a:root b:web"],
   ])("rules %p, changed to %p, and then edited to %p, become %p", async (file, manual, edited, expected) => {
     const scene = await tracking(withRules(file));
@@ -486,6 +490,53 @@ describe("at member startup", () => {
     for (const setup of [{ ...withRules("b:web"), roles: [{ name: "web" }] }, withRules("a:web")])
       await scene.restart(scene.cluster.nodes[0]!, setup);
     expect(await scene.apply(withRules("a:web"))).toEqual([]);
+  });
+
+  /** Each permission is written as PREFIX:ACCESS. */
+  const withPermissions = (...texts: string[]): Setup => {
+    const permissions = texts.map((text) => {
+      const [prefix, access] = text.split(":") as [string, "read" | "readwrite"];
+      return { prefix, access };
+    });
+    return setupWith("one", { roles: [{ name: "web", permissions }] });
+  };
+
+  test.each([
+    ["a wider one", [withPermissions("web/:readwrite")]],
+    ["another prefix", [withPermissions("web:read")]],
+    [
+      "a variant after dropping it",
+      [setupWith("one", { ...edit, roles: [{ name: "web" }] }), withPermissions("web/a:read")],
+    ],
+  ])("a removed permission stays removed until keelson apply if the file lists %s", async (_, files) => {
+    const scene = await tracking(withPermissions("web/:read"));
+    const revoke = { role: "web", key: Buffer.from("web/"), rangeEnd: Buffer.from("web0") };
+    const change = create(AuthChangeSchema, { change: { case: "roleRevokePermission", value: revoke } });
+    await scene.settle(scene.member.write({ case: "auth", value: change }, "auth", { caller: thisMember }));
+    for (const file of files) await scene.restart(scene.cluster.nodes[0]!, file);
+    expect(scene.member.state.auth.permissionsOf("web")).toEqual([]);
+    expect(await reported(scene, "setup-file", "failed")).toContain('of role "web"');
+    await scene.apply(files.at(-1)!);
+    await reported(scene, "setup-file", "verified");
+    await scene.restart(scene.cluster.nodes[0]!, withPermissions("new/:read"));
+    expect(await scene.apply(withPermissions("new/:read"))).toEqual([]);
+  });
+
+  test("a permission that was widened and then listed does not count as removed", async () => {
+    const scene = await tracking(withPermissions("web/:read"));
+    await scene.apply(withPermissions("web/:readwrite", "tried/:read"));
+    for (const file of [withPermissions("web/:readwrite", "a/:read"), withPermissions("b/:read")]) {
+      await scene.restart(scene.cluster.nodes[0]!, file);
+      expect(await scene.apply(file, { dryRun: true })).toEqual([]);
+    }
+  });
+
+  test("a rollback restores what keelson apply has revoked with a file that then took effect", async () => {
+    const [first, second] = [withPermissions("web/:read"), withPermissions("site/:read")];
+    const scene = await tracking(first);
+    await scene.apply(second);
+    for (const file of [second, first]) await scene.restart(scene.cluster.nodes[0]!, file);
+    expect(await scene.apply(first)).toEqual([]);
   });
 
   test("a deleted issuer stays deleted when the file renames it", async () => {

@@ -10,7 +10,8 @@
  * - `former` is what only earlier versions of the file listed.
  *
  * A value of the first two groups is called "known". The file does not restore a known value that was removed, but it may
- * set a former one. A grant that was only widened does not count as removed (`grants.ts`).
+ * set a former one. A grant that was only widened does not count as removed (`grants.ts`). Known grants become former ones
+ * when the file revokes them, or when the file and `keelson apply` agree on the object's grants (`history.ts`).
  */
 import { hash } from "node:crypto";
 import type { BaselineEntry } from "../../../state/setup";
@@ -23,6 +24,8 @@ export type Baseline = ReadonlyMap<string, BaselineEntry>;
 /** The value that stands for the existence of an object. */
 export const existence = "+";
 export const isPasswordHash = (value: string): boolean => value.startsWith("$");
+/** The values of settings are one character longer. */
+export const isGrantId = (value: string): boolean => value.length === 6;
 
 export function objectIdOf(object: SetupObject): string {
   return hash("sha256", objectText(object), "base64").slice(0, 12);

@@ -1,5 +1,5 @@
 /** Defines how `grants.ts` compares each kind of grant: a role's permissions, a user's roles and an issuer's rules. */
-import type { Permission } from "../../../proto/gen/etcd/auth_pb";
+import { type Permission, Permission_Type } from "../../../proto/gen/etcd/auth_pb";
 import type { Issuer_Rule } from "../../../proto/gen/keelson/command_pb";
 import { inByteOrder, rootName } from "../../../state/auth/auth-table";
 import { ruleText } from "../../auth/oidc/identity";
@@ -17,6 +17,10 @@ export const permissionGrants: GrantKind<Permission> = {
   granteeOf: sameClients,
   accessOf: (permission) => [permission],
   canBeWidened: () => true,
+  narrowerFormsOf: (permission) =>
+    permission.permType === Permission_Type.READWRITE
+      ? [Permission_Type.READ, Permission_Type.WRITE].map((permType) => ({ ...permission, permType }))
+      : [],
 };
 
 /** The role root works without being stored, so it never counts as deleted. It has no permissions to merge. */

@@ -20,7 +20,13 @@ function factsOf<Grant>(
 ): GrantFacts<Grant> {
   const identified = (text: string) => words(text).map((id) => ({ id, grant: parse(id) }));
   const previousIds = new Set(words(previous));
-  return { inFile: identified(file), inCluster: identified(cluster), previousIds, knownIds: previousIds };
+  return {
+    inFile: identified(file),
+    inCluster: identified(cluster),
+    previousIds,
+    knownIds: previousIds,
+    widenedIds: new Set(),
+  };
 }
 
 test.each([
@@ -46,6 +52,11 @@ test.each([
   ["a widened role is reset to the file's", "ab", "a", "ab", "ab", "", "a"],
   ["root is wider than any other", "a", "root", "a", "a", "", "root"],
   ["a narrower replacement widens no other role", "a abc", "ab", "a abc", "ab", "a abc", ""],
+  ["a new one is withheld after a removal", "a", "", "b", "", "b", ""],
+  ["a dropped one is still revoked after a removal", "a b", "b", "c", "", "c", "b"],
+  ["the file can narrow one after a removal", "a b", "a", "ab", "ab", "", "a"],
+  ["one that the file widens after a removal stays", "ab b", "ab", "a", "ab", "a", ""],
+  ["a widened one does not withhold a new one", "ab", "a", "ab b", "ab b", "", "a"],
   ["an empty one is never widened", "none", "a", "none", "", "none", "a"],
 ])("roles of a user: %s", (_, previous, cluster, file, granted, withheld, revoked) => {
   expect(mergeGrants(factsOf(String, previous, cluster, file), roleGrants(accessByName))).toEqual({
@@ -70,7 +81,14 @@ test.each([
   ["reduced access is kept", "a:readwrite", "a:read", "a:readwrite", "a:read"],
   ["widened access is reset", "a:read", "a:readwrite", "a:read", "a:read"],
   ["writing does not replace reading", "a:read", "a:write", "a:read", ""],
-  ["the file takes precedence for the same range", "a:read", "ab:read", "a:read ab:write", "ab:write"],
+  [
+    "the file takes precedence for the same range",
+    "a:readwrite",
+    "ab:readwrite",
+    "a:readwrite ab:write",
+    "ab:write",
+  ],
+  ["new access to a narrowed range is withheld", "a:read", "ab:read", "a:read ab:write", "ab:read"],
   ["narrowing overrides widening", "ab:readwrite", "ab:read a:readwrite", "ab:readwrite", "ab:read"],
 ])("permissions of a role: %s", (_, previous, cluster, file, granted) => {
   const merged = mergeGrants(factsOf(parsePermission, previous, cluster, file), permissionGrants);

@@ -33,6 +33,8 @@ export interface GrantKind<Grant> {
   accessOf(grant: Grant): Access;
   /** Whether this grant is treated as widened, rather than removed, when its replacements include all of its access. */
   canBeWidened(grant: Grant): boolean;
+  /** The grants with the same scope that this one may have widened. The baseline's hashes do not show that. */
+  narrowerFormsOf?(grant: Grant): Grant[];
 }
 
 /** A grant with its id in the baseline. */
@@ -48,6 +50,8 @@ export interface GrantFacts<Grant> {
   readonly previousIds: ReadonlySet<string>;
   /** The grants that the baseline knows, including those of the previous file. `baseline.ts` defines "known". */
   readonly knownIds: ReadonlySet<string>;
+  /** The ids of the narrower forms of the cluster's grants. */
+  readonly widenedIds: ReadonlySet<string>;
 }
 
 export interface MergedGrants<Grant> {
@@ -55,7 +59,7 @@ export interface MergedGrants<Grant> {
   readonly granted: Grant[];
   /** The grants that the file lists, but does not grant again. */
   readonly withheld: Grant[];
-  /** The cluster's grants that the file revokes. */
+  /** The cluster's grants that the file revokes, and the widened ones that it no longer lists. */
   readonly revokedIds: Set<string>;
 }
 
@@ -63,9 +67,37 @@ export interface MergedGrants<Grant> {
  * 1. A listed grant is granted, unless it was removed outside the file.
  * 2. A removed grant is still granted if it was widened, that is, replaced by grants that include all of its access.
  * 3. An unlisted grant is revoked, unless it is a narrower replacement for removed ones.
+ * 4. While the object lacks a grant that was removed outside the file, it gains no access. The baseline has only a hash of that
+ *    grant, so any new one might overlap it. New grants are then treated like removed ones.
  */
 export function mergeGrants<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
-  const removed = removedOutside(facts);
+  const merged = mergeWithout(removedOutside(facts), facts, kind);
+  const unlistedKnownIds = facts.knownIds.difference(idsOf([...facts.inFile, ...facts.inCluster]));
+  const isRestricted = merged.withheld.length > 0 || !unlistedKnownIds.isSubsetOf(facts.widenedIds);
+  const result = isRestricted ? mergeWithoutNewAccess(facts, kind) : merged;
+  return { ...result, revokedIds: result.revokedIds.union(unlistedKnownIds.intersection(facts.widenedIds)) };
+}
+
+function mergeWithoutNewAccess<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
+  const clusterIds = idsOf(facts.inCluster);
+  const isHeld = coveredBy(facts.inCluster, kind);
+  const addsNothing = (grant: Grant): boolean =>
+    kind.canBeWidened(grant) && (kind.accessOf(grant).length === 0 || isHeld(grant));
+  const additions = facts.inFile.filter(
+    ({ grant, id }) => !facts.knownIds.has(id) && !clusterIds.has(id) && !addsNothing(grant),
+  );
+  // If the file widens a grant, the narrower one stays as a replacement.
+  const isWidenedByFile = coveredBy(additions, kind);
+  const narrowerIds = idsOf(facts.inCluster.filter(({ grant }) => isWidenedByFile(grant)));
+  const previousIds = facts.previousIds.difference(narrowerIds);
+  return mergeWithout(removedOutside(facts).union(new Set(additions)), { ...facts, previousIds }, kind);
+}
+
+function mergeWithout<Grant>(
+  removed: ReadonlySet<Identified<Grant>>,
+  facts: GrantFacts<Grant>,
+  kind: GrantKind<Grant>,
+): MergedGrants<Grant> {
   const candidates = possibleReplacements(facts, removed, kind);
   const narrowerByScope = narrowerReplacements(candidates, removed, kind);
   const wider = candidates.filter(({ grant }) => !narrowerByScope.has(kind.scopeOf(grant)));

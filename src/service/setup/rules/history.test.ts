@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { BaselineEntry } from "../../../state/setup";
-import type { Baseline } from "./baseline";
+import { type Baseline, valueIdOf } from "./baseline";
 import { type AppliedFile, baselineAfterCommand, baselineAfterFile } from "./history";
 
 type Fields = Omit<BaselineEntry, "id">;
@@ -81,7 +81,18 @@ test("listed objects are evicted last", () => {
 });
 
 test.each<[string, Fields, Fields, Fields]>([
-  ["a grant becomes known", { grants: "" }, { grants: "grant1" }, { grants: "", applied: ["grant1"] }],
+  [
+    "a grant becomes known",
+    { grants: "" },
+    { grants: "grant1" },
+    { grants: "", applied: ["grant1", `=${valueIdOf("+,grant1")}`] },
+  ],
+  [
+    "setting the file's grants ends an earlier removal",
+    { grants: "grant1", applied: ["grant2"] },
+    { grants: "grant1" },
+    { grants: "grant1", former: ["grant2"] },
+  ],
   ["a password becomes known", { password: "$1" }, { password: "$2" }, { password: "$1", applied: ["$2"] }],
   [
     "setting the file's password allows reuse of earlier passwords",

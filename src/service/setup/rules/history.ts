@@ -1,6 +1,6 @@
 /** Decides what the baseline retains after a setup is applied. `baseline.ts` explains the fields of an entry. */
 import type { BaselineEntry } from "../../../state/setup";
-import { type Baseline, isPasswordHash, valuesOf } from "./baseline";
+import { type Baseline, isGrantId, isPasswordHash, valueIdOf, valuesOf } from "./baseline";
 
 /** Limits the password history, because a new password needs one bcrypt comparison per stored hash. */
 const passwordsMax = 4;
@@ -33,7 +33,7 @@ export function baselineAfterFile(before: Baseline, file: AppliedFile): Baseline
     const entry = entryAfterFile(before.get(id) ?? { id }, listed.get(id) ?? { id }, file.revoked.get(id));
     // Move the entries of listed objects to the end, so that they are evicted last.
     if (entry.grants !== undefined) after.delete(id);
-    after.set(id, file.usersWithListedPassword.has(id) ? releasePasswords(entry) : entry);
+    after.set(id, file.usersWithListedPassword.has(id) ? release(entry, isPasswordHash) : entry);
   }
   return [...after.values()];
 }
@@ -78,36 +78,62 @@ function entryAfterFile(
 ): BaselineEntry {
   const { former = [], applied = [], grants } = before;
   const grantedByFile = grants === undefined ? [] : valuesOf({ grants });
-  const stillKnown = new Set([...applied, ...grantedByFile]).difference(revoked);
-  return withHistory(listed, {
+  const stillKnown = new Set([...withoutGrantSet(applied), ...grantedByFile]).difference(revoked);
+  const entry = withHistory(listed, {
     former: [...former, ...valuesOf(before).difference(stillKnown)],
     applied: [...stillKnown],
   });
+  const followsCommand = listed.grants !== undefined && applied.includes(grantSetOf(listed.grants));
+  return followsCommand ? release(entry, isGrantId) : entry;
+}
+
+/**
+ * Identifies all grants of an object, in any order. `applied` has this value for the last `keelson apply`, until the next file
+ * is applied. Earlier releases retain it like any other value.
+ */
+function grantSetOf(grants: string): string {
+  return `=${valueIdOf([...valuesOf({ grants })].toSorted().join())}`;
+}
+
+function withoutGrantSet(values: readonly string[]): string[] {
+  return values.filter((one) => !one.startsWith("="));
 }
 
 /**
  * Returns the baseline after `keelson apply`. What the command sets becomes known, because the same file may reach a member
  * later, after some of its access was removed.
+ *
+ * Once the command and the file have given an object the same grants, in either order, nothing counts as removed from it.
  */
 export function baselineAfterCommand(before: Baseline, listed: Baseline): BaselineEntry[] {
   const after = new Map(before);
   for (const [id, given] of listed) {
     const stored = before.get(id) ?? { id };
-    const entry = withHistory(stored, { applied: [...(stored.applied ?? []), ...valuesOf(given)] });
+    const [ofCommand, ofFile] = [given, stored].map(({ grants }) =>
+      grants === undefined ? undefined : grantSetOf(grants),
+    );
+    const { applied: earlier = [], ...rest } = stored;
+    const applied = [...withoutGrantSet(earlier), ...valuesOf(given)];
+    if (ofCommand !== undefined && ofCommand !== ofFile) applied.push(ofCommand);
+    let entry = withHistory(rest, { applied });
+    if (ofCommand !== undefined && ofCommand === ofFile) entry = release(entry, isGrantId);
     const setsFilePassword = given.password !== undefined && given.password === stored.password;
-    after.set(id, setsFilePassword ? releasePasswords(entry) : entry);
+    after.set(id, setsFilePassword ? release(entry, isPasswordHash) : entry);
   }
   return [...after.values()];
 }
 
 /**
- * Allows later edits of the file to reuse passwords that `keelson apply` has set. Call it only when the user's password
- * matches the file, so that such an edit cannot undo a password change made outside the file.
+ * Allows later edits of the file to reuse the known passwords or grants that it does not list. Call it only when those of
+ * the object were set to the file's, so that such an edit cannot undo a change made outside the file.
  */
-function releasePasswords({ former = [], applied = [], ...entry }: BaselineEntry): BaselineEntry {
+function release(
+  { former = [], applied = [], ...entry }: BaselineEntry,
+  isReleased: (value: string) => boolean,
+): BaselineEntry {
   return withHistory(entry, {
-    former: [...former, ...applied.filter(isPasswordHash)],
-    applied: applied.filter((one) => !isPasswordHash(one)),
+    former: [...former, ...applied.filter(isReleased)],
+    applied: applied.filter((one) => !isReleased(one)),
   });
 }
 

@@ -85,10 +85,8 @@ async function editAfterChanges(
   await restartWithFile(world, member, [login], { roles, issuers: edited.with(0, newest) });
   await restartWithFile(world, outdated, [], { ...open, roles, issuers: edited });
   await checkRejected(world, login);
-  for (const setup of [
-    { roles },
-    { issuers: [pod.issuer, issuer("kept", { newest: "pod", ...narrowed })] },
-  ]) {
+  // The newest rule is withheld, because the issuer lacks a rule that was removed outside the file.
+  for (const setup of [{ roles }, { issuers: [pod.issuer, issuer("kept", narrowed)] }]) {
     const { changes } = (await apply(setup, { dryRun: true, prune: "issuers" in setup })) as {
       changes: object[];
     };
