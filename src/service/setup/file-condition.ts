@@ -76,6 +76,8 @@ export const applied: Condition = verified(name, "The setup file is applied.");
 /** Says how to apply the pending changes. Names only members whose restart would apply them. */
 export function remedyFor(facts: FileFacts, ownName: string): string {
   if (chooseAction(facts) !== "wait") return `Restart ${ownName}, or run keelson apply with the file.`;
+  if (facts.undoesRestore)
+    return "The file would change restored access or quotas. Update it, or run keelson apply with it.";
   return facts.upToDateMembers.length > 0
     ? `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`
     : "The file would undo a later version. Update it, or run keelson apply with it.";

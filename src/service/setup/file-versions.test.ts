@@ -177,10 +177,36 @@ describe("if no member has the version in effect, as after a recovery", () => {
     await expectStatus(scene, m2, "verified");
   });
 
+  const withKeys = (keys: number) => setupWith("one", { quotas: [{ prefix: "web/", keys }] });
+  const permissions = ["web/", "shop/"].map((prefix) => ({ prefix, access: "read" as const }));
+  const withShop = setupWith("one", { roles: [{ name: "web", permissions }] });
+
+  describe.each(["file", "command"])("and the %s has changed the cluster before the backup", (by) => {
+    test.each([
+      ["a permission less", setupWith("one"), withShop],
+      ["a lower quota", withKeys(1), withKeys(1_000)],
+      ["one wide rule less", withRules("b:web"), withRules("a:root b:web")],
+    ])("a file with %s waits for keelson apply", async (_, file, restored) => {
+      const [scene, m1, m2] = await startedWith(file);
+      await (by === "file" ? scene.restart(m1, restored) : scene.apply(restored));
+      await scene.forgetVersions();
+      await scene.restart(m2, file);
+      expect(await pending(scene, restored)).toEqual([]);
+      await expectStatus(scene, m2, "Update it, or run keelson apply with it.");
+      await scene.apply(file);
+      await expectStatus(scene, m2, "verified");
+    });
+  });
+
   test.each([
     ["a new password", setupWith("two"), setupWith("three")],
     ["a password that was reverted before", setupWith("two"), setupWith("one")],
-    ["one wide rule less", withRules("a:root b:web"), withRules("b:web")],
+    ["one more rule", withRules("b:web"), withRules("b:web c:web")],
+    [
+      "another backup destination",
+      setupWith("two"),
+      setupWith("two", { backup: { schedule: "1h", to: ["/new"] } }),
+    ],
   ])("a file with %s is applied", async (_, earlier, later) => {
     const [scene, m1, m2] = await startedWith(setupWith("one"));
     await scene.restart(m1, earlier);

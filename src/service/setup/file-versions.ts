@@ -3,12 +3,13 @@ import { createHash } from "node:crypto";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { storedSchedule } from "../../state/backup-records";
-import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
 import { listsEarlierRecipients } from "./rules/outdated";
+import { takesAway } from "./rules/restored";
 import type { FileFacts } from "./rules/versions";
-import type { Plan } from "./section";
-import type { Setup } from "./setup";
+import { Plan } from "./section";
+import { planSetup, type Setup } from "./setup";
 
 type Host = MemberWith<"state">;
 
@@ -58,12 +59,14 @@ export class FileVersions {
     const equal = await this.#equalTo(setup, plan);
     const [own, inEffect] = [this.#stored[this.#id], this.#stored[inEffectKey]];
     const { upToDateMembers } = this;
+    const isOutdated = upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan));
     return {
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
       upToDateMembers,
       wasUpToDate: this.#isUpToDate(this.#id),
-      isOutdated: upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan)),
+      isOutdated,
+      undoesRestore: inEffect === undefined && !isOutdated && (await undoesRestore(setup, plan)),
       lacksAuthentication: lacksAuthentication(setup, this.member),
     };
   }
@@ -107,6 +110,17 @@ export function lacksAuthentication(setup: Setup, member: Host): boolean {
 /** The digest covers passwords, so it is stored like one. */
 function digestOf(setup: Setup): string {
   return createHash("sha256").update(JSON.stringify(setup)).digest("base64");
+}
+
+/** Plans the file without committing it. A cluster without a baseline is new, or was not set up by a file. */
+async function undoesRestore(setup: Setup, { member, passwords, keptPasswords }: Plan): Promise<boolean> {
+  if (member.state.namedRecords.count(baselineKind) === 0) return false;
+  const trial = new Plan(member, passwords, false);
+  trial.renamesIssuers = true;
+  for (const name of keptPasswords) trial.keptPasswords.add(name);
+  const { backup: _backup, ...others } = await new FileBaseline(member, setup).plan(trial);
+  await planSetup(others, trial);
+  return trial.changes.some(takesAway);
 }
 
 async function undoesLaterFile(setup: Setup, plan: Plan): Promise<boolean> {

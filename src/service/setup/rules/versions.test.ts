@@ -7,6 +7,7 @@ const behind: ComparedFile = {
   upToDateMembers: ["m1"],
   wasUpToDate: false,
   isOutdated: false,
+  undoesRestore: false,
   lacksAuthentication: false,
   isOrphaned: false,
 };
@@ -27,6 +28,7 @@ test.each([
   ["an edit of another version", { lacksAuthentication: true }, "wait", "apply"],
   ["a new file after a recovery", recovered, "apply", "apply"],
   ["an outdated file after a recovery", { ...recovered, isOutdated: true }, "wait", "apply"],
+  ["a file that takes away what was restored", { ...recovered, undoesRestore: true }, "wait", "apply"],
   ["an unchanged file beside an orphaned version", orphaned, "skip", "apply"],
   ["the orphaned version itself", { ...orphaned, isInEffect: true }, "skip", "skip"],
 ] as const)("the action for %s", (_, change, atStart, onTrial) => {

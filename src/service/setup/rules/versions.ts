@@ -20,6 +20,8 @@ export interface FileFacts {
   readonly wasUpToDate: boolean;
   /** The file would undo a later one (`outdated.ts`). This is only examined if no member is up to date. */
   readonly isOutdated: boolean;
+  /** No version has taken effect since a restore, and the file would take something away (`restored.ts`). */
+  readonly undoesRestore: boolean;
   /** The file requires authentication, but authentication is disabled. */
   readonly lacksAuthentication: boolean;
 }
@@ -42,7 +44,7 @@ export function chooseAction(facts: FileFacts): FileAction {
   // Fast-forward only: an edit is applied only if it was made to the version in effect.
   if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
   // No member has the version in effect, so a fast-forward is impossible. Check the file's content instead.
-  return facts.isOutdated ? "wait" : "apply";
+  return facts.isOutdated || facts.undoesRestore ? "wait" : "apply";
 }
 
 /** The facts about a file that a running member compares with the cluster. `serving.ts` decides when it does that. */
