@@ -4,8 +4,9 @@ import type { MemberWith } from "../../member/member";
 import { baselineKind } from "../../state/setup";
 import { type BaselineRecords, readBaseline, recordBaseline } from "./baseline-records";
 import { FileMerge } from "./file-merge";
+import type { PasswordHashes } from "./password-hashes";
 import { type Baseline, isPasswordHash, knownValues, objectIdOf } from "./rules/baseline";
-import { keepsReplacedPassword, type PasswordFacts } from "./rules/credentials";
+import { keepsReplacedPassword, listedNoPassword, type PasswordFacts } from "./rules/credentials";
 import { baselineAfterCommand, baselineAfterFile } from "./rules/history";
 import { findIssuer, rulesOf } from "./rules/issuers";
 import {
@@ -16,7 +17,7 @@ import {
   listsDroppedValue,
 } from "./rules/outdated";
 import { restrictedBy } from "./rules/precedence";
-import type { Plan } from "./section";
+import type { Plan, SetupObject } from "./section";
 import type { Setup } from "./setup";
 
 /** Compares one version of the file with the baseline and the cluster. Create a new instance for each method call. */
@@ -58,6 +59,11 @@ export class FileBaseline {
       else if (!possiblyAbsentUsers.has(name))
         usersWithListedPassword.add(objectIdOf({ kind: "user", name }));
     }
+    for (const { name, password } of merged.users ?? []) {
+      const hasAddedPassword = password === undefined && (auth.user(name)?.password.length ?? 0) > 0;
+      if (hasAddedPassword && listedNoPassword(this.#baseline.get(objectIdOf({ kind: "user", name }))))
+        plan.keptPasswords.add(name);
+    }
     const entries = baselineAfterFile(this.#baseline, {
       listed,
       revoked,
@@ -67,6 +73,24 @@ export class FileBaseline {
     });
     recordBaseline(plan, this.#records, entries);
     return merged;
+  }
+
+  /**
+   * Returns the existing users whose password is not the listed one. The file must be the version in effect, because a user
+   * who has the baseline's hash is not compared. `passwords` should outlive the call, so that others are compared only once.
+   */
+  async usersWithOtherPassword(passwords: PasswordHashes): Promise<SetupObject[]> {
+    const found: SetupObject[] = [];
+    for (const { name, password } of this.setup.users ?? []) {
+      const user = { kind: "user", name };
+      const stored = this.member.state.auth.user(name)?.password;
+      if (stored === undefined) continue;
+      if (Buffer.from(stored).toString() === this.#baseline.get(objectIdOf(user))?.password) continue;
+      const isListed =
+        password === undefined ? stored.length === 0 : await passwords.matches(password, stored);
+      if (!isListed) found.push(user);
+    }
+    return found;
   }
 
   /** Adds what `keelson apply` sets to the history of an existing baseline. */

@@ -62,6 +62,13 @@ export function listsRemovedAccess(access: string): Condition {
   return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.`, remedy } };
 }
 
+export function passwordsNotInEffect(users: string): Condition {
+  const text = "A password differs from the setup file, because it was changed outside the file";
+  const remedy =
+    "Give the file the current password or a new one. To use the file's setting, run keelson apply with the file.";
+  return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${users}.`, remedy } };
+}
+
 export const recipientsNotInEffect: Condition = warning(
   name,
   "The backup recipients in the setup file are not in effect, because they may be outdated.",

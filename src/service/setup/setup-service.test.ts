@@ -268,6 +268,27 @@ describe("at member startup", () => {
     expect(await scene.hasRootPassword("two")).toBe(true);
   });
 
+  test("a listed password that is not in effect is reported until the file has the current one", async () => {
+    const scene = await tracking(setupWith("one"));
+    for (const password of ["two", "manual"]) await scene.apply(setupWith(password));
+    await scene.restart(scene.cluster.nodes[0]!, setupWith("two"));
+    expect(await reported(scene, "setup-file", "failed")).toContain('changed outside the file: user "root".');
+    scene.onDisk = validated(setupWith("manual"));
+    await reported(scene, "setup-file", "verified");
+  });
+
+  test("noPassword removes a password only when the file's own value changes", async () => {
+    const file = setupWith("one", { users: [{ name: "root", noPassword: true }] });
+    const scene = await tracking(file);
+    await scene.apply({ users: [{ name: "root", password: "reset" }] });
+    await scene.restart(scene.cluster.nodes[0]!, { ...file, ...edit });
+    expect(await scene.hasRootPassword("reset")).toBe(true);
+    expect(await reported(scene, "setup-file", "failed")).toContain('user "root"');
+    for (const setup of [setupWith("two"), file]) await scene.restart(scene.cluster.nodes[0]!, setup);
+    expect(scene.member.state.auth.user("root")!.password).toHaveLength(0);
+    await reported(scene, "setup-file", "verified");
+  });
+
   test("removed access stays removed and is reported, and its narrower replacement stays", async () => {
     const setup = setupWith("one", { issuers: [issuer("corp", "root")] });
     const scene = await tracking(setup);

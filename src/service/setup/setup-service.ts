@@ -64,14 +64,18 @@ export class SetupService {
     });
   }
 
+  newPasswordHashes(call: Pick<Call, "canceled">): PasswordHashes {
+    return new PasswordHashes(this.parts.bcryptCost, call);
+  }
+
   /** Lets `fill` compute a plan from the current state, and writes it as one log entry. Repeats both after a conflict. */
   async commit(
     { dryRun, prune }: CommitOptions,
     call: Call,
     fill: (plan: Plan) => Promise<void>,
   ): Promise<ApplyOutcome> {
-    const { member, bcryptCost } = this.parts;
-    const passwords = new PasswordHashes(bcryptCost, call);
+    const { member } = this.parts;
+    const passwords = this.newPasswordHashes(call);
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
       await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);

@@ -14,6 +14,7 @@ import * as conditions from "./file-condition";
 import { listOf, planAction } from "./file-plan";
 import { FileVersions, lacksAuthentication } from "./file-versions";
 import { wouldDropAccess } from "./granted-access";
+import type { PasswordHashes } from "./password-hashes";
 import {
   attemptsFile,
   fileToCompare,
@@ -84,6 +85,10 @@ export class StartupApply {
   #changed: { readonly setup: Setup; readonly versions: string; readonly condition: Condition } | undefined;
   /** The access that the applied file lists, but that was removed from the cluster. */
   #removed: { readonly setup: Setup; readonly versions: string; readonly list: string } | undefined;
+  /** The users whose password is not that of the applied file. */
+  #otherPasswords = "";
+  /** Remembers comparisons, so that each stored hash costs at most one. */
+  readonly #passwords: PasswordHashes;
   /** Why the last attempt failed. */
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
@@ -95,6 +100,11 @@ export class StartupApply {
   constructor(private readonly given: StartupParts) {
     const parts = (this.parts = this.#applicableParts());
     for (const text of applyFileWarnings(parts.setup)) parts.log.warn(text, { file: parts.path });
+    this.#passwords = parts.service.newPasswordHashes({
+      get canceled() {
+        return parts.member.stopping;
+      },
+    });
     parts.service.access.hasFile = true;
     parts.member.conditions.add(() => this.#condition());
     void this.#run();
@@ -177,6 +187,7 @@ export class StartupApply {
     if (versions.isBehind) return conditions.notInEffect(versions.upToDateMembers);
     if (this.#removed?.list) return conditions.listsRemovedAccess(this.#removed.list);
     if (listsOtherRecipients(this.#applied, member)) return conditions.recipientsNotInEffect;
+    if (this.#otherPasswords !== "") return conditions.passwordsNotInEffect(this.#otherPasswords);
     return file === undefined ? conditions.notReadRecently : conditions.applied;
   }
 
@@ -308,6 +319,7 @@ export class StartupApply {
     if (this.#removed?.versions === versions && this.#removed.setup === setup) return;
     const baseline = new FileBaseline(member, setup);
     await baseline.compare();
+    this.#otherPasswords = listOf((await baseline.usersWithOtherPassword(this.#passwords)).map(objectText));
     this.#removed = { setup, versions, list: listOf(baseline.removed) };
   }
 

@@ -19,6 +19,11 @@ export function keepsReplacedPassword({ isKnown, userExists, isCurrent }: Passwo
   return isKnown && userExists && !isCurrent;
 }
 
+/** `noPassword: true` is a value like any password: if the previous file had it too, a password from elsewhere stays. */
+export function listedNoPassword(entry: BaselineEntry | undefined): boolean {
+  return entry?.grants !== undefined && entry.password === undefined;
+}
+
 /** The baseline stores `authentication: false` as a grant with this id. */
 export const authenticationOffId = valueIdOf("off");
 
