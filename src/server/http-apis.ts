@@ -56,6 +56,7 @@ import { SharedSessions } from "../service/auth/shared-sessions";
 import { Relay } from "../service/relay";
 import { deploymentOf } from "../service/status/advice";
 import { exposureOf } from "./exposure";
+import { readLogTail } from "./process/log-tail";
 import { MemberLogs } from "../service/status/recent-log";
 
 export interface HttpApiBasics {
@@ -133,7 +134,7 @@ export function createHttpApis(parts: HttpApiParts) {
     browser: new KeyBrowser(member),
     rights: new RightsService(member),
     auth: parts.auth,
-    auditReader: new AuditReader(member, parts.audit, auditFileOf(options)),
+    auditReader: new AuditReader(member, parts.audit, auditFileOf(options), readLogTail),
     ttlLeases: new TtlLeases(member, services.lease),
     status,
     activity: new Activity(member, activity),

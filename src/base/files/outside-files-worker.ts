@@ -1,5 +1,7 @@
 /** The Worker of `outside-files.ts`. It uses only blocking calls, because the others would run in the shared thread pool. */
-import { closeSync, constants, fstatSync, openSync, readSync } from "node:fs";
+import { closeSync, constants, fstatSync, openSync, readdirSync, readSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
+import { attempt } from "../attempt";
 import { serveJobs } from "../worker-thread";
 import { type FileJob, fingerprintOf } from "./outside-files";
 
@@ -24,8 +26,13 @@ function tailOf(path: string, bytesMax: number): Uint8Array {
 }
 
 serveJobs<FileJob>(async (job, tell) => {
-  if (job.kind === "tail") return tailOf(job.path, job.bytesMax);
+  if (job.kind === "list") return attempt(() => readdirSync(job.path)) ?? [];
   if (job.kind === "fingerprint") return fingerprintOf(job.paths);
+  if (job.kind !== "watch") {
+    const bytes = tailOf(job.path, job.bytesMax);
+    if (job.kind === "tail") return bytes;
+    return attempt(() => gunzipSync(bytes, { maxOutputLength: job.bytesMax })) ?? new Uint8Array(0);
+  }
   let known = job.fingerprint;
   while (Atomics.load(job.stopped, 0) === 0) {
     await Bun.sleep(watchIntervalMs);

@@ -17,7 +17,8 @@ export type FileJob =
       readonly stopped: Int32Array;
     }
   | { readonly kind: "fingerprint"; readonly paths: readonly string[] }
-  | { readonly kind: "tail"; readonly path: string; readonly bytesMax: number };
+  | { readonly kind: "list"; readonly path: string }
+  | { readonly kind: "tail" | "gunzip"; readonly path: string; readonly bytesMax: number };
 
 /**
  * Whether `path` is a regular file, or does not exist yet, on the file system of the data directory. Such a file may be
@@ -98,12 +99,26 @@ export function watchFiles(paths: readonly string[], fingerprint: string, change
 }
 
 /** Resolves with the last `bytesMax` bytes of a file, or with none if it is unreadable. Never resolves if it hangs. */
-export async function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
+export function readTail(path: string, bytesMax: number): Promise<Uint8Array> {
+  return runAlone({ kind: "tail", path, bytesMax });
+}
+
+/** Like {@link readTail} for a gzip file. Resolves with no bytes if its content exceeds `bytesMax`. */
+export function readCompressed(path: string, bytesMax: number): Promise<Uint8Array> {
+  return runAlone({ kind: "gunzip", path, bytesMax });
+}
+
+/** Resolves with the names in a directory, or with none if it is unreadable. Never resolves if it hangs. */
+export function listDirectory(path: string): Promise<string[]> {
+  return runAlone({ kind: "list", path });
+}
+
+async function runAlone<Result>(job: FileJob & { readonly path: string }): Promise<Result> {
   const thread = new WorkerThread<FileJob>(
     newWorker(),
-    (message) => new Error(`cannot read ${path}: ${message}`),
+    (message) => new Error(`cannot read ${job.path}: ${message}`),
   );
-  return thread.run<Uint8Array>({ kind: "tail", path, bytesMax }).finally(() => thread.terminate());
+  return thread.run<Result>(job).finally(() => thread.terminate());
 }
 
 /** Reads a file at most once per `maxAgeMs`. While its file system hangs, the last content is used. */

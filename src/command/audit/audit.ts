@@ -75,7 +75,8 @@ function printEntries(entries: readonly Entry[]): void {
 export const auditCommand = command({
   details:
     "Shows entries from all members, newest first. Requires the root role. Each member retains the last 1,000 logins, " +
-    "1,000 rejected requests and 1,000 changes per user; older entries are only in its audit log file. " +
+    "1,000 rejected requests and 1,000 changes per user; after a restart, only those in the last 10 MiB of its log. " +
+    "Older entries are only in its audit log files. " +
     "Exit code: 0 success, 1 failure, 2 invalid usage.",
   examples: [
     '% --since "1 h ago"',
@@ -109,6 +110,8 @@ export const auditCommand = command({
       if (found.entries.length === 0) printLines(["No matching entries."]);
       else printEntries(found.entries);
       if (found.more) say("older entries were omitted; increase --limit to see them");
+      else if (found.entries.length === 0 || since !== undefined)
+        say("only recent entries were searched; each member's audit log files may have more");
     }
     if (found.unreachable.length > 0)
       say(safe(`entries from ${found.unreachable.join(", ")} are missing: no response`));

@@ -5,7 +5,6 @@ import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { decodeJson } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
-import { readTail } from "../../base/files/outside-files";
 import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
 import { type AuditEntry, auditEntryShape } from "./entry";
@@ -30,7 +29,7 @@ export const entriesMethod = peerMethod(
 );
 export const pageEntriesMax = 100;
 const sliceLines = 250;
-/** How many bytes at the end of the audit file are read to find entries from before the last restart. */
+/** How many bytes at the end of the audit file and its rotated files are read to find entries from before the last restart. */
 const earlierBytesMax = 10 * 1024 ** 2;
 
 /** A filter for audit entries. An empty field matches every entry. */
@@ -65,6 +64,8 @@ export class AuditReader {
     private readonly log: AuditLog,
     /** The path of the audit file. Undefined if the audit log is not written to a file. */
     readonly file: string | undefined,
+    /** Reads the last bytes of a log and its rotated files, oldest first. */
+    private readonly readTail: (path: string, bytesMax: number) => Promise<Uint8Array[]>,
   ) {
     member.calls.answer(entriesMethod, (question) => this.#own(question));
   }
@@ -88,9 +89,17 @@ export class AuditReader {
   }
 
   async #own(question: AuditQuestion): Promise<AuditEntry[]> {
-    const earlier = await (this.#earlier ??= entriesIn(this.member, this.file, this.log.startTime));
+    const earlier = await (this.#earlier ??= this.#readEarlier());
     const matching = [...earlier, ...this.log.newest.all()].filter(filterOf(question));
     return firstPage(matching.toReversed(), pageEntriesMax);
+  }
+
+  async #readEarlier(): Promise<readonly AuditEntry[]> {
+    if (this.file === undefined) return [];
+    const found = new NewestEntries();
+    for (const bytes of await this.readTail(this.file, earlierBytesMax))
+      await addEntries(this.member, bytes, this.log.startTime, found);
+    return found.all();
   }
 }
 
@@ -104,18 +113,16 @@ function firstPage(entries: AuditEntry[], limit: number): AuditEntry[] {
   return entries.filter(({ time }) => time >= last);
 }
 
-async function entriesIn(
+async function addEntries(
   member: Host,
-  file: string | undefined,
+  bytes: Uint8Array,
   before: string,
-): Promise<readonly AuditEntry[]> {
-  if (file === undefined) return [];
-  const found = new NewestEntries();
+  found: NewestEntries,
+): Promise<void> {
   const shape = auditEntryShape();
-  const bytes = await readTail(file, earlierBytesMax);
   for (let start = 0, lines = 1; ; lines++) {
     const end = bytes.indexOf(0x0a, start);
-    if (end < 0) return found.all();
+    if (end < 0) return;
     try {
       const entry = decodeJson(shape, bytes.subarray(start, end));
       if (entry.time < before) found.add(entry);
