@@ -24,7 +24,8 @@ const changesMax = { linesPerMinute: 1_000, bytesPerDay: 4 * mebibyte };
 const tooMany = "too many to list";
 const keptMax = 1_000;
 const changeListsMax = 32;
-const charactersMax = 300;
+/** Longer fields are truncated. */
+export const charactersMax = 300;
 
 const callerWords = {
   nobody: "anonymous",

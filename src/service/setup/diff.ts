@@ -16,3 +16,15 @@ export function changeText(change: Change): string {
   const details = change.details.length === 0 ? "" : ` (${change.details.map(detailText).join("; ")})`;
   return `${change.action} ${objectText(change)}${details}`;
 }
+
+/** Spreads the details over as many texts as needed. Only a text with a single detail can exceed `charactersMax`. */
+export function changeTexts(change: Change, charactersMax: number): string[] {
+  const parts: Detail[][] = [[]];
+  for (const detail of change.details) {
+    const last = parts.at(-1)!;
+    const fits = changeText({ ...change, details: [...last, detail] }).length <= charactersMax;
+    if (fits || last.length === 0) last.push(detail);
+    else parts.push([detail]);
+  }
+  return parts.map((details) => changeText({ ...change, details }));
+}

@@ -39,6 +39,17 @@ describe("apply", () => {
     expect(scene.member.state.appliedIndex).toBe(appliedIndex);
   });
 
+  test("a long change is audited in several entries, so that no grant is truncated", async () => {
+    const scene = new Scene();
+    const permissions = Array.from({ length: 30 }, (_, at) => ({
+      prefix: `app-${at}/`,
+      access: "read" as const,
+    }));
+    await scene.apply({ roles: [{ name: "big", permissions }] });
+    const logged = scene.audited.map(({ detail }) => detail!.slice(0, 300)).join();
+    for (const { prefix } of permissions) expect(logged).toContain(prefix);
+  });
+
   test("requires root, may change the caller's password, and logs out only users with a new password", async () => {
     const scene = new Scene();
     await scene.apply(setupWith("one"));

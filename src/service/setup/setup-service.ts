@@ -7,8 +7,9 @@ import { setupLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import { baselineKind } from "../../state/setup";
+import { charactersMax } from "../audit/audit-log";
 import { checkRoot } from "../auth/permissions";
-import { changeText } from "./diff";
+import { changeTexts } from "./diff";
 import { FileBaseline } from "./file-baseline";
 import { GrantedAccess, planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
@@ -99,7 +100,8 @@ export class SetupService {
     if (call.canceled) throw refuse("canceled");
     const who = { caller: call.caller, remote: call.remote };
     const report = (error?: unknown): void => {
-      for (const change of changes) audit.record(who, { action: "Apply", detail: changeText(change), error });
+      for (const detail of changes.flatMap((change) => changeTexts(change, charactersMax)))
+        audit.record(who, { action: "Apply", detail, error });
     };
     try {
       // The baseline's history must not push a setup over the limit on requests.
