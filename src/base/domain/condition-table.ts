@@ -135,7 +135,7 @@ export const conditionTable = {
     levels: { lagWarningSeconds: 30, comparisonWarningHours: 48 },
     alerts: ["StandbyNotFollowing"],
   },
-  /** The file of `--apply-file` is not applied. Warning: another version is in effect, or it lists removed access. */
+  /** The file of `--apply-file` is not applied. Warning: another version is in effect, it lists removed access, or a password differs. */
   "setup-file": {
     title: "Setup file",
     page: access,
