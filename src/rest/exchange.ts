@@ -10,6 +10,7 @@ import { type Caller, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";
 import type { Operation, RestRequest } from "./operation";
+import type { RequestLine } from "./path-advice";
 import { decompressed } from "./compressed-body";
 import { Problem } from "../api/http/problem";
 import { parseJson } from "../api/http/strict-json";
@@ -63,6 +64,11 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     this.rawPath = path;
     this.#relativePath = path.slice(basePath.length);
     this.#rawQuery = query;
+  }
+
+  /** The method, and the target as the client wrote it. */
+  get line(): RequestLine {
+    return { method: this.method, path: this.#relativePath, query: this.#rawQuery };
   }
 
   get confirm(): string | undefined {

@@ -15,6 +15,7 @@ import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
 import type { Operation } from "./operation";
 import { operations } from "./operations/all";
+import { keyPathAdvice } from "./path-advice";
 import { Router } from "./router";
 import { basePath } from "../api/paths";
 import { Problem, problemDocument, problemHeaders, problemOf } from "../api/http/problem";
@@ -62,6 +63,15 @@ function keyOperationOf({ rawPath, method }: Exchange): Operation | undefined {
   for (const { prefix, byMethod } of keyOperations)
     if (rawPath.startsWith(prefix)) return byMethod.get(method);
   return undefined;
+}
+
+/** Names the right path if a request for a single key was rejected because it was meant for another operation. */
+function withPathAdvice(problem: Problem, { line }: Exchange): Problem {
+  if (problem.kind !== "empty-key" && problem.kind !== "bad-parameter") return problem;
+  const fix = keyPathAdvice(operations, line);
+  return fix === undefined
+    ? problem
+    : new Problem(problem.kind, problem.message, { ...problem.details, fix });
 }
 
 function onlyReads({ method }: PlainRequest): boolean {
@@ -310,6 +320,7 @@ export class RestApi {
       const fix = `The data is intact: the cluster is frozen by a migration. ${unfreezeAdvice}`;
       problem = new Problem("corrupt", problem.message, { ...problem.details, fix });
     }
+    if (operation?.tail !== undefined) problem = withPathAdvice(problem, exchange);
     exchange.problem = problem;
     if (deniesAccess(problem) || (operation !== undefined && isAudited(operation)))
       this.#report(exchange, problem);

@@ -8,6 +8,7 @@ import { Problem } from "../api/http/problem";
 import { checkBody } from "./body-checks";
 import type { Exchange } from "./exchange";
 import type { Operation } from "./operation";
+import { unknownPathAdvice } from "./path-advice";
 
 /** What is done with a request once its operation is known. */
 export interface RequestSteps {
@@ -79,9 +80,9 @@ export class Router {
   ) {
     this.app
       .onError(({ request, set, error }) => {
-        const cause =
-          error instanceof NotFoundError ? new Problem("not-found", "API path not found.") : error;
-        return respond(request, set, steps.refuse(routed(request).exchange, cause));
+        const { exchange } = routed(request);
+        const cause = error instanceof NotFoundError ? this.#unknownPath(exchange) : error;
+        return respond(request, set, steps.refuse(exchange, cause));
       })
       .get(documentPath, async () => new Response(await this.document(), { headers: jsonHeaders }), hidden);
     const methods = new Map<string, string[]>([[documentPath, ["GET"]]]);
@@ -123,6 +124,12 @@ export class Router {
     return matches.find(({ path }) => !path.includes("{")) ?? matches[0];
   }
 
+  #unknownPath({ line }: Exchange): Problem {
+    const fix = unknownPathAdvice(this.operations, line);
+    // Released commands recognize a member that lacks an operation by this detail, so it must not change.
+    return new Problem("not-found", "API path not found.", fix === undefined ? {} : { fix });
+  }
+
   #refuseOtherMethods(route: string, taken: readonly string[]): void {
     const allow = methodsInOrder
       .filter((method) => taken.includes(method === "HEAD" ? "GET" : method))
@@ -130,8 +137,11 @@ export class Router {
     this.app.all(
       route,
       ({ request }) => {
-        const { method } = routed(request).exchange.plain;
-        throw new Problem("method-not-allowed", `Method ${method} is not allowed for this path.`, {
+        const { plain, line } = routed(request).exchange;
+        // `GET /protected/` matches the route of `/protected/{prefix}`, but its mistake is the slash.
+        const fix = /^\/\w+\/$/.test(line.path) ? unknownPathAdvice(this.operations, line) : undefined;
+        throw new Problem("method-not-allowed", `Method ${plain.method} is not allowed for this path.`, {
+          ...(fix !== undefined && { fix }),
           headers: { allow },
         });
       },

@@ -1,4 +1,4 @@
-/** `PUT /kv/KEY?ttl=`, and the advice for a key that differs by a leading slash. */
+/** `PUT /kv/KEY?ttl=`, and the advice for a key that differs by a slash. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { GrpcClient } from "../tools/grpc-client";
@@ -112,7 +112,7 @@ test.each(["", "&prev"])("a retry with an idempotency key returns the first leas
   expect((await send("GET", path.split("?")[0]!)).lease).toBe(later.lease);
 });
 
-test("a missing key points to the one with a leading slash, if the caller may read that", async () => {
+test("a missing key points to the one that differs by a slash, if the caller may read that", async () => {
   for (const key of ["/config/a%20b", "/apps/hidden", "plain"]) await send("PUT", `/kv/${key}`);
   const fix = async (key: string, user?: string) =>
     at((await send("GET", `/kv/${key}`, {}, user)).json, "fix");
@@ -121,4 +121,10 @@ test("a missing key points to the one with a leading slash, if the caller may re
   expect(await fix("config/none")).toContain("create it with PUT");
   expect(await fix("apps/hidden")).toContain("double slash");
   expect(await fix("apps/hidden", "reader")).toBe(await fix("apps/none", "reader"));
+  expect(await fix("plain/")).toEndWith("trailing slash: /api/v1/kv/plain");
+  await send("PUT", "/kv/apps");
+  expect(await fix("apps/")).toContain("trailing slash");
+  expect(await fix("apps/", "reader")).toBe(
+    "Use GET /api/v1/keys?prefix=apps/ to list the keys with this prefix.",
+  );
 });

@@ -9,6 +9,7 @@ import {
   DeleteRangeRequestSchema,
   KV,
   type PutRequest,
+  type RangeRequest,
   RangeRequestSchema,
   RequestOpSchema,
   TxnRequestSchema,
@@ -28,7 +29,8 @@ import {
   type TailParameter,
 } from "../operation";
 import { decimal, flag, leaseParameter } from "../parameters";
-import { Problem } from "../../api/http/problem";
+import { escapeKey, prefixOf } from "../path-advice";
+import { Problem, problemKinds } from "../../api/http/problem";
 import { base64UrlPattern, Decimal, HexId, named, PreviousKey } from "../schemas";
 import { type Conditions, conditionsOf, guarded, outcomeOf, preconditionFailed } from "./kv-conditions";
 import { secondsParameter } from "../seconds";
@@ -101,20 +103,36 @@ const valueHeaders = {
 /** A template for range requests. Copying it is cheaper than calling `create` for each request. */
 const emptyRange = create(RangeRequestSchema);
 
-/** Returns a hint if the key exists with a leading slash added or removed, and the caller may read that key. */
-function slashAdvice(key: Uint8Array, call: Call, { rights, store }: ApiServices): string | undefined {
+/** Whether the key exists, and the caller may know that. */
+function isVisible(key: Uint8Array, call: Call, { rights, store }: ApiServices): boolean {
+  if (key.length === 0 || !rights.of(call).read(key)) return false;
+  return store.keys.range({ ...emptyRange, key, countOnly: true }).count > 0;
+}
+
+/** Returns a hint if the key exists with a leading slash added or removed, or without its trailing slash. */
+function slashAdvice(key: Uint8Array, call: Call, services: ApiServices): string | undefined {
+  const pathOf = (other: Uint8Array): string => `${basePath}/kv/${escapeKey(other)}`;
   const hasSlash = key[0] === 0x2f;
   const other = hasSlash ? key.subarray(1) : Buffer.concat([Buffer.from("/"), key]);
-  if (other.length === 0 || !rights.of(call).read(other)) return undefined;
-  if (store.keys.range({ ...emptyRange, key: other, countOnly: true }).count === 0) return undefined;
-  const escaped = Array.from(other, (byte) => {
-    const character = String.fromCharCode(byte);
-    return /[\w./~-]/.test(character) ? character : `%${byte.toString(16).padStart(2, "0").toUpperCase()}`;
-  });
-  const path = `${basePath}/kv/${escaped.join("")}`;
-  return hasSlash
-    ? `The key exists without the leading slash. Use a single slash: ${path}`
-    : `The key exists with a leading slash, which requires a double slash in the path: ${path}`;
+  if (isVisible(other, call, services)) {
+    return hasSlash
+      ? `The key exists without the leading slash. Use a single slash: ${pathOf(other)}`
+      : `The key exists with a leading slash, which requires a double slash in the path: ${pathOf(other)}`;
+  }
+  const shorter = key.subarray(0, -1);
+  return key.at(-1) === 0x2f && isVisible(shorter, call, services)
+    ? `The key exists without the trailing slash: ${pathOf(shorter)}`
+    : undefined;
+}
+
+/** It does not look for keys with the prefix, because that would add a range read to every miss. */
+function missingKeyAdvice({ key, revision }: RangeRequest, call: Call, services: ApiServices): string {
+  const prefix = prefixOf(key);
+  const query = `prefix=${prefix ?? "PREFIX"}${revision === 0n ? "" : `&revision=${revision}`}`;
+  const list = `Use GET ${basePath}/keys?${query} to list the keys with ${prefix === undefined ? "a" : "this"} prefix.`;
+  const slash = revision === 0n ? slashAdvice(key, call, services) : undefined;
+  if (prefix === undefined) return slash ?? `${problemKinds["key-not-found"].fix} ${list}`;
+  return slash === undefined ? list : `${list} ${slash}`;
 }
 
 async function get(
@@ -134,9 +152,8 @@ async function get(
   // If the key does not exist, the conditions are ignored (RFC 9110, 13.2.1).
   if (found === undefined) {
     const isCurrent = range.revision === 0n;
-    const fix = isCurrent ? slashAdvice(range.key, call, services) : undefined;
     throw new Problem("key-not-found", `The key does not exist${isCurrent ? "" : " at that revision"}.`, {
-      ...(fix !== undefined && { fix }),
+      fix: missingKeyAdvice(range, call, services),
       headers: { "keelson-revision": String(revision) },
     });
   }
