@@ -133,6 +133,13 @@ test.each(["", "&overwrite"])(
   },
 );
 
+test("an export has the media type of its format, unless the client asks for a plain file", async () => {
+  const get = (accept: string) => follower.ask("GET", "/export?prefix=ready", { headers: { accept } });
+  const [usual, file] = [await get("*/*"), await get("application/octet-stream")];
+  expect(usual.headers["content-type"]).toBe("application/x-ndjson");
+  expect([file.headers["content-type"], file.text]).toEqual(["application/octet-stream", usual.text]);
+});
+
 test.each(["ndjson", "json", "yaml"])("a %s export imports again unchanged", async (format) => {
   const prefix = `${format}/`;
   await put(`${prefix}text`, "\ufeffone\r\n  two #\n");

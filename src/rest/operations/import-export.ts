@@ -42,6 +42,7 @@ import { readPointParameter, revisionOf } from "../times";
 import { searchDescription, searchOf } from "./browse";
 import { KeyList, KeyListLine } from "./keys";
 
+const fileType = "application/octet-stream";
 const previewValueBytesMax = 200;
 /** An import keeps its file and its plan in memory from the start of the upload, which the client can delay. */
 const importPool = new SharedPool("jobs", 4);
@@ -273,8 +274,10 @@ export const importExportOperations: readonly Operation[] = [
     },
     answers: {
       200: {
-        description: "The export.",
+        description: `The export. Its media type is that of \`format\`, unless the Accept header prefers ${fileType}.`,
         content: [
+          // A generated client decodes every response as the first type that it knows, but `format` selects the type.
+          { kind: "raw", mediaType: fileType, description: "The file, in the requested format." },
           {
             kind: "stream",
             mediaType: "application/x-ndjson",
@@ -313,7 +316,11 @@ export const importExportOperations: readonly Operation[] = [
         for await (const kv of keysAt(access, side, { key, rangeEnd }))
           if (matches?.(toBinaryString(kv.key), () => kv.value) ?? true) yield kv;
       }
-      return listSlots.answer(call, () => exportAnswer(keys(), revision, query.format ?? "ndjson"));
+      return listSlots.answer(call, async () => {
+        const answer = await exportAnswer(keys(), revision, query.format ?? "ndjson");
+        if (!request.prefers(fileType, answer.headers["content-type"]!)) return answer;
+        return { ...answer, headers: { ...answer.headers, "content-type": fileType } };
+      });
     },
   }),
 ];
