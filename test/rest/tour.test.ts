@@ -4,7 +4,7 @@ import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { scriptOf, stepsOf, undocumentedOutputs } from "../tools/documented-output";
 import { ensureEtcd } from "../tools/etcd";
-import { manualBlock, manualPath, markedBlocks } from "../tools/manual";
+import { jqPath, manualBlock, manualPath, markedBlocks } from "../tools/manual";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
 
 const folder = scratchDir("tour");
@@ -61,9 +61,30 @@ test.each(pages)("each command of %s prints its documented output", async (page)
     .replaceAll(/^etcdutl(?= snapshot restore)/gm, etcdutl)
     .replaceAll("http://127.0.0.1:2379", server.url)
     .replaceAll("keelson snapshot save", `keelson snapshot save --endpoints ${server.url}`);
-  const ran = shell(script);
+  const ran = shell(page === "web/docs/rest.md" ? `PATH=$PATH:${jqPath()}\n${script}` : script);
   expect(ran.stderr).toBe("");
   expect(undocumentedOutputs(all, ran.stdout)).toEqual([]);
+});
+
+const settled = { waiting: [], shrinking: false, voters: 4, size: 3, stale: false };
+
+test.each([
+  ["the fields are in another order", JSON.stringify(settled), "joined\nremoved\n"],
+  ["the response is indented", JSON.stringify(settled, null, 2), "joined\nremoved\n"],
+  ["the state is stale", JSON.stringify({ ...settled, stale: true }), "joined\n"],
+  ["the cluster is shrinking", JSON.stringify({ ...settled, voters: 3, shrinking: true }), ""],
+  ["the member does not respond", "", ""],
+])("the waits for a member change are right if %s", (_, response, printed) => {
+  const blocks = manualBlock("rest: wait for a member") + manualBlock("rest: remove a member");
+  const stubs = `sleep() { :; }; curl() { case "$*" in */managed) printf %s '${response}';; esac; }`;
+  const ran = shell(`PATH=$PATH:${jqPath()}\n${stubs}\n${blocks.replace("{1..300}", "1 2")}`);
+  expect([ran.stdout, ran.stderr]).toEqual([printed, ""]);
+});
+
+test("no REST example extracts JSON fields with text tools", () => {
+  const lines = markedBlocks("web/docs/rest.md").flatMap(({ text }) => text.split("\n"));
+  // `-D -` prints the headers instead of the body.
+  expect(lines.filter((line) => /\b(?:grep|sed|awk|cut) /.test(line) && !line.includes("-D -"))).toEqual([]);
 });
 
 test("the manual's load example runs against a server", () => {

@@ -58,6 +58,14 @@ export function manualPath(keelson: readonly string[] = keelsonCommand()): strin
   return folder;
 }
 
+/** Makes a folder for the PATH with only jq, which "REST with curl" requires in addition to the basic tools. */
+export function jqPath(): string {
+  ensureDebianProgram("jq");
+  const folder = scratchDir("jq");
+  symlinkSync(which("jq")!, join(folder, "jq"));
+  return folder;
+}
+
 /** The section anchors of a page, as the console generates them. */
 export const anchorsOf = (text: string): string[] =>
   Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
