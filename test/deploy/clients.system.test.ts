@@ -2,10 +2,11 @@
 import { expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { appendFileSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { devDependencies } from "../../package.json";
 import {
+  compileTypeScript,
   ensureClientLibraries,
   goExampleTool,
   goPinsFile,
@@ -13,6 +14,8 @@ import {
   javaPinsFile,
   pythonLibrariesTool,
   pythonPinsFile,
+  typeScriptLibrariesTool,
+  typeScriptPinsFile,
 } from "../tools/client-libraries";
 import { scriptOf, stepsOf, undocumentedOutputs } from "../tools/documented-output";
 import { repositoryDir, runToEnd } from "../tools/install";
@@ -94,6 +97,10 @@ test("the library versions in the manual are the tested ones", () => {
     `go.etcd.io/etcd/client/v3@${pinned(goPinsFile, /etcd\/client\/v3 (\S+)/)}`,
     pinned(pythonPinsFile, /^(etcd-sdk-python==.*)/m),
     pinned(pythonPinsFile, /^(openapi-python-client==.*)/m),
+    pinned(pythonPinsFile, /^(openapi-generator-cli==.*)/m),
+    ...["openapi-fetch", "openapi-typescript", "typescript"].map(
+      (name) => ` ${name}@${pinned(typeScriptPinsFile, new RegExp(`"${name}": "(.*)"`))}`,
+    ),
     `etcd3@${devDependencies.etcd3}`,
     `io.etcd:jetcd-core:${pinned(javaPinsFile, /jetcd-core<\/artifactId>\s*<version>(.*)</)}`,
   ])
@@ -124,7 +131,6 @@ async function runClientExamples({ cwd, env, start, curl }: Cluster): Promise<vo
   writeFileSync(join(cwd, "example.py"), manualBlock("client: Python"));
   writeFileSync(join(cwd, "example.mjs"), manualBlock("client: JavaScript"));
   writeFileSync(join(cwd, "Example.java"), manualBlock("client: Java"));
-  writeFileSync(join(cwd, "generated.py"), manualBlock("generated client"));
   symlinkSync(join(repositoryDir, "node_modules"), join(cwd, "node_modules"));
   const documented = manualBlock("client output");
   const beforeLock = documented.replace("locked\n", "");
@@ -170,11 +176,33 @@ async function runClientExamples({ cwd, env, start, curl }: Cluster): Promise<vo
   const memberDown = manualBlock("client: Python").replace('"db-3"', '"localhost"');
   writeFileSync(join(cwd, "member_down.py"), pickLastFirst + memberDown);
   expect(await start("python3 member_down.py").output()).toBe(documented);
+}
+
+async function runGeneratedClients({ cwd, start, curl }: Cluster): Promise<void> {
+  rmSync(join(cwd, "node_modules"));
+  symlinkSync(join(typeScriptLibrariesTool.ensure(), "node_modules"), join(cwd, "node_modules"));
+  await start(manualBlock("download the document")).output();
 
   // The generator skips what it does not understand, and only prints a warning.
-  const generator = start(manualBlock("generate a client"));
+  const generator = start(manualBlock("generate: openapi-python-client"));
   expect((await generator.output()) + generator.stderr).not.toMatch(/warning|error/i);
-  expect(await start("python3 generated.py").output()).toBe("app/greeting hello again\n");
+  await start(manualBlock("generate: openapi-generator") + manualBlock("generate: openapi-fetch")).output();
+
+  const node = `${compileTypeScript} generated.mts; NODE_EXTRA_CA_CERTS=credentials/ca.crt node generated.mjs`;
+  for (const [marks, file, command] of [
+    [["generated: openapi-python-client"], "generated.py", "python3 generated.py"],
+    [
+      ["generated: openapi-generator", "generated: openapi-generator, lease"],
+      "generated.py",
+      "python3 generated.py",
+    ],
+    [["generated: openapi-fetch", "generated: openapi-fetch, calls"], "generated.mts", node],
+  ] as const) {
+    writeFileSync(join(cwd, file), marks.map(manualBlock).join(""));
+    await curl("-X DELETE $api/kv/app/greeting");
+    expect([marks, await start(command).output()]).toEqual([marks, manualBlock("generated output")]);
+    expect(await curl("$api/kv/app/greeting")).toBe("hello");
+  }
 }
 
 async function runCurlExamples(cluster: Cluster): Promise<void> {
@@ -200,6 +228,7 @@ isolatedTest(
   async () => {
     using cluster = await startCluster();
     await runClientExamples(cluster);
+    await runGeneratedClients(cluster);
     await runCurlExamples(cluster);
   },
   ensureClientLibraries,
