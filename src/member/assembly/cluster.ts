@@ -1,5 +1,6 @@
 /** Assembles membership, leadership and the feature level. */
 import { newestLevel } from "../../base/feature-level";
+import { managedKind, managedName } from "../../state/managed-record";
 import { isCurrent } from "../backlog";
 import { ClusterChanges } from "../membership/cluster-changes";
 import { FeatureLevel } from "../membership/feature-level";
@@ -39,6 +40,7 @@ export function assembleCluster(
   const featureLevel = new FeatureLevel({
     ...core,
     newest: options.newestLevel ?? newestLevel,
+    managedRecord: () => options.managed && state.namedRecords.get(managedKind, managedName)?.value,
     report: (message, fields) => report("info", message, fields),
     propose: requests.proposeQuietly,
   });

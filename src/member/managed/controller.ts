@@ -435,6 +435,7 @@ export class Controller {
       record,
       members: state.cluster.members(),
       isOutsideKubernetes: this.options.isOutsideKubernetes,
+      featureLevel: state.featureLevel,
       nowMs: Math.round(member.logTimeMs()),
       leadingMs: clock.monotonicMs() - this.#sinceMs,
       applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>

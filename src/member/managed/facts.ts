@@ -9,6 +9,7 @@ export interface Facts {
   readonly record: ManagedRecord;
   readonly members: readonly MemberRecord[];
   readonly isOutsideKubernetes?: boolean | undefined;
+  readonly featureLevel: number;
   /** In log time. */
   readonly nowMs: number;
   isRemoved(id: MemberId): boolean;

@@ -32,6 +32,7 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     self: 3n,
     record,
     members,
+    featureLevel: 8,
     nowMs: 0,
     isRemoved: () => false,
     isConnected: isUp,
@@ -45,5 +46,9 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
   expect(nextAction({ ...facts, record: { ...record, removing } })).toEqual({
     kind: "change",
     change: { type: "remove", id: 4n },
+  });
+  const rejected = { ...facts, isConnected: () => false, isInSync: () => false };
+  expect(nextAction({ ...rejected, record: { ...record, size: 4, isShrinking: false } })).toMatchObject({
+    waiting: { message: expect.stringContaining("a release that supports feature level 8") },
   });
 });

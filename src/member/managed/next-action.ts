@@ -3,8 +3,10 @@
  * new leader continues where the previous one stopped.
  */
 import { formatDurationMs } from "../../base/text/duration";
+import { newestLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
+import { freePlaceMs } from "../membership/feature-level";
 import type { MembershipChange } from "../membership/membership-rules";
 import { addCommand, paused } from "./admission";
 import {
@@ -73,7 +75,11 @@ export function nextAction(facts: Facts): Action | undefined {
       ? `waiting for ${awaited} to start; to cancel, run \`keelson managed remove\` with that name`
       : `the intended size is ${record.size}, but the cluster has ${length}; start the missing members` +
         (resized(length, facts).isShrinking ? "" : `, or run \`keelson scale ${length}\``);
-  return { kind: "wait", waiting: { reason: "missing-members", message } };
+  const delay =
+    facts.featureLevel < newestLevel
+      ? `. Missing members may run an older release, so they delay a new feature level by ${formatDurationMs(freePlaceMs)}`
+      : "";
+  return { kind: "wait", waiting: { reason: "missing-members", message: message + delay } };
 }
 
 /** Nothing happens automatically, but the operator may have stopped them instead of scaling down. */
@@ -194,9 +200,16 @@ function advanceLearner(join: Join, facts: Facts): Action {
       ...joinStep(facts.record, join, { isSuspended: true }, "join-suspended", reason),
     };
   }
-  const state = problem === undefined ? "is catching up" : `cannot be promoted yet: ${problem}`;
+  // A member of an older release is admitted, and then rejected in the handshake.
+  const release = `a release that supports feature level ${facts.featureLevel}`;
+  const progress = facts.isConnected(id) ? "is catching up" : `is not connected; it must run ${release}`;
+  const state = problem === undefined ? progress : `cannot be promoted yet: ${problem}`;
   const waiting: Waiting = isSilent
-    ? { reason: "unreachable", member: name, message: `the learner ${name} is unreachable; start it` }
+    ? {
+        reason: "unreachable",
+        member: name,
+        message: `the learner ${name} is unreachable; start it with ${release}`,
+      }
     : { reason: "catching-up", member: name, message: `the learner ${name} ${state}` };
   return { kind: "wait", waiting };
 }

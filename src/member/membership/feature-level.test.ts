@@ -4,7 +4,9 @@ import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
 import { World } from "../../../test/sim/world";
 import { firstLevel, newestLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { Join } from "../../state/managed-record";
 import type { Member } from "../member";
+import { FeatureLevel, freePlaceMs } from "./feature-level";
 
 const released = { newestLevel: firstLevel };
 const put = {
@@ -106,3 +108,32 @@ test("once the level is raised, a first-release member receives no entries and t
   restart(cluster, gone, { newestLevel });
   cluster.until(() => gone.member!.state.revision === 3);
 });
+
+test.each<[string, number, Partial<Join>[], boolean[]]>([
+  ["a complete cluster", 2, [], [true, true]],
+  ["a free place", 3, [], [false, true]],
+  ["a repair between the old id and the new one", 3, [{ isAdded: false }], [false, false]],
+])(
+  "whether a managed cluster raises the level at once, and an hour later: %s",
+  (_, size, joins, expected) => {
+    let [nowMs, isRaised] = [0, false];
+    const configuration = { voters: [1n, 2n], learners: [] };
+    const level = new FeatureLevel({
+      self: 1n,
+      raft: { briefStatus: () => ({ role: "leader", term: 1, configuration }) as never },
+      peers: { newestLevel: () => newestLevel },
+      newest: newestLevel,
+      state: { featureLevel: newestLevel - 1, appliedTerm: 1, cluster: {} as never },
+      clock: { monotonicMs: () => nowMs },
+      managedRecord: () => ({ size, joins: joins as Join[] }),
+      report() {},
+      propose: async () => void (isRaised = true),
+    });
+    const raises = [0, freePlaceMs].map((atMs) => {
+      nowMs = atMs;
+      level.check();
+      return isRaised;
+    });
+    expect(raises).toEqual(expected);
+  },
+);

@@ -6,10 +6,15 @@
 import type { Raft } from "../../consensus/raft";
 import { currentEtcdVersionLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
+import type { Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
+import type { ManagedRecord } from "../../state/managed-record";
 import type { StateMachine } from "../../state/state-machine";
 import { etcdClusterVersion } from "../../base/version";
 import type { Peers } from "../ports";
+
+/** How long a free place in a managed cluster delays a raise. A cluster that stays short reaches the level after this. */
+export const freePlaceMs = 3_600_000;
 
 interface FeatureLevelParts {
   readonly self: MemberId;
@@ -18,6 +23,9 @@ interface FeatureLevelParts {
   /** The newest level that this member supports. */
   readonly newest: number;
   readonly state: Pick<StateMachine, "featureLevel" | "cluster" | "appliedTerm">;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Undefined outside managed mode. */
+  readonly managedRecord: () => Pick<ManagedRecord, "size" | "joins"> | undefined;
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   /** Proposes an operation that is only valid in this term. Never rejects. */
   readonly propose: (operation: Command["operation"], onlyInTerm: Term) => Promise<void>;
@@ -26,6 +34,8 @@ interface FeatureLevelParts {
 export class FeatureLevel {
   #raising = false;
   #reported: number;
+  /** Since when only a free place has prevented a raise. */
+  #delayedSinceMs: number | undefined;
 
   constructor(private readonly parts: FeatureLevelParts) {
     this.#reported = parts.state.featureLevel;
@@ -46,9 +56,12 @@ export class FeatureLevel {
     if (this.#raising || state.featureLevel >= newest) return;
     const { role, term } = raft.briefStatus();
     // Until the leader has applied the entries of earlier terms, it may not know all members.
-    if (role !== "leader" || state.appliedTerm !== term) return;
-    const featureLevel = this.#supportedByAll();
-    if (featureLevel <= state.featureLevel) return;
+    const featureLevel = role === "leader" && state.appliedTerm === term ? this.#supportedByAll() : 0;
+    if (featureLevel <= state.featureLevel) {
+      this.#delayedSinceMs = undefined;
+      return;
+    }
+    if (this.#waitsForFreePlace()) return;
     this.#raising = true;
     // Members of earlier releases implement an earlier version of etcd, so the cluster version rises with the last of them.
     const version =
@@ -71,12 +84,21 @@ export class FeatureLevel {
     return [...voters, ...learners].filter((id) => id !== self);
   }
 
+  /** A forced recovery removes members that are expected to return, possibly with an older release. */
+  #waitsForFreePlace(): boolean {
+    const { clock, managedRecord } = this.parts;
+    if (this.#others().length + 1 >= (managedRecord()?.size ?? 0)) return false;
+    this.#delayedSinceMs ??= clock.monotonicMs();
+    return clock.monotonicMs() - this.#delayedSinceMs < freePlaceMs;
+  }
+
   /**
    * The newest level that all members support. Returns 0 if any member is disconnected, because that member may come
-   * back with an older release.
+   * back with an older release. That includes one that was admitted, but is not in the configuration yet.
    */
   #supportedByAll(): number {
-    const { peers, newest } = this.parts;
+    const { peers, newest, managedRecord } = this.parts;
+    if (managedRecord()?.joins.some(({ isAdded }) => !isAdded)) return 0;
     return Math.min(newest, ...this.#others().map((id) => peers.newestLevel(id) ?? 0));
   }
 }
