@@ -1,5 +1,8 @@
+import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
 import type { IdlePeer } from "../../member/managed/protocol";
+import { staleFlags } from "../../member/managed/stale-flags";
+import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Hello } from "./messages";
 import {
   conversionOf,
@@ -53,11 +56,28 @@ test.each<[string, Hello[], OtherCluster["kind"] | undefined]>([
 });
 
 test.each<[string, Hello, string]>([
-  ["takes the name of its member", running("b"), "b"],
-  ["keeps its name during a restart", peer("b"), "old"],
-])("an entry of --peers: %s", (_, hello, name) => {
+  ["takes the registered URL of its member", { ...running("b"), memberId: "b" }, "new"],
+  ["keeps it during a restart", peer("b"), "old"],
+])("an entry of --peers: %s", (_, hello, registeredUrl) => {
   const url = urlOf("b");
-  expect(listedPeersOf(surveyOf([hello]), "ours", [{ url, name: "old" }])).toEqual([{ url, name }]);
+  const members = [{ ID: 0xbn, peerURLs: ["new"] }];
+  expect(listedPeersOf(surveyOf([hello]), "ours", members, [{ url, registeredUrl: "old" }])).toEqual([
+    { url, registeredUrl },
+  ]);
+});
+
+test("an entry of --peers is reported as stale once its member has moved away", () => {
+  const at = (url: string) => [create(MemberSchema, { ID: 0xbn, name: "b", peerURLs: [url] })];
+  const answered = surveyOf([{ ...running("b"), memberId: "b" }]);
+  const before = listedPeersOf(answered, "ours", at("http://alias:2380"));
+  const warningsAt = (url: string) => {
+    const members = at(url);
+    const listedPeers = listedPeersOf({ ...answered, answers: new Map() }, "ours", members, before);
+    const probeOf = () => ({ restores: true, listedPeers }) as never;
+    return staleFlags({ record: { size: 1, joins: [] } as never, members, probeOf });
+  };
+  expect(warningsAt("http://alias:2380")).toEqual([]);
+  expect(warningsAt("http://moved:2380")[0]?.message).toContain(`would wait for ${urlOf("b")}`);
 });
 
 test.each<[string, string, string[], boolean]>([

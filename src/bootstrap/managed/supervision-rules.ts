@@ -4,6 +4,7 @@
  * A fork is the branch of Raft history that a forced recovery creates. The recovery keeps the cluster id and removes all
  * other members. The fork id is "" if the cluster has never had a forced recovery.
  */
+import { hexId, type MemberId } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Acknowledged, IdlePeer, ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
 import type { ManagedRecord } from "../../state/managed-record";
@@ -137,21 +138,23 @@ const otherCluster = (own: string, other: string): Waiting => ({
   reason: "other-cluster",
   message:
     `this member's data belongs to cluster ${own}, but --peers resolves to cluster ${other}; fix ` +
-    "--peers, or empty the data directory to join that cluster",
+    "--peers, or empty the data directory and any --wal-dir to join that cluster",
 });
 
 /**
- * Maps each entry of `--peers` to a member name.
- * An entry that does not respond keeps its name from `before`, so that a restart does not make a member seem unlisted.
+ * Maps each entry of `--peers` to the registered URL of the member that responds there. A name would still match after a move.
+ * An entry that does not respond keeps its URL from `before`, so that a restart does not make a member seem unlisted.
  */
 export function listedPeersOf(
   { discovered, answers }: PeerSurvey,
   clusterId: string,
+  members: readonly { readonly ID: MemberId; readonly peerURLs: readonly string[] }[],
   before: ListedPeer[] = [],
 ): ListedPeer[] {
   return discovered.map((url): ListedPeer => {
     const hello = answers.get(url);
-    if (hello?.cluster?.id === clusterId) return { url, name: hello.name };
+    const member = members.find(({ ID }) => hexId(ID) === hello?.memberId);
+    if (member && hello?.cluster?.id === clusterId) return { url, registeredUrl: member.peerURLs[0]! };
     return before.find((one) => one.url === url) ?? { url };
   });
 }

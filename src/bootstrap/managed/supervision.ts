@@ -156,7 +156,12 @@ export class Supervision {
     const found = await this.contacts.survey(intervalMs, hexId(id));
     const hasFixedList = this.options.settleMs === 0;
     if (hasFixedList && found.problem === undefined)
-      this.#listedPeers = listedPeersOf(found, hexId(clusterId), this.#listedPeers);
+      this.#listedPeers = listedPeersOf(
+        found,
+        hexId(clusterId),
+        this.member.state.cluster.members(),
+        this.#listedPeers,
+      );
     return found;
   }
 

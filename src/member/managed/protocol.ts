@@ -165,8 +165,8 @@ export const AcknowledgedShape = Type.Object({
 });
 export type Acknowledged = Static<typeof AcknowledgedShape>;
 
-/** An entry of a fixed `--peers` list, with the member of this cluster that last responded there. */
-const ListedPeerShape = Type.Object({ url: Type.String(), name: Type.Optional(Type.String()) });
+/** An entry of a fixed `--peers` list, with the registered peer URL that a member had when it last responded there. */
+const ListedPeerShape = Type.Object({ url: Type.String(), registeredUrl: Type.Optional(Type.String()) });
 export type ListedPeer = Static<typeof ListedPeerShape>;
 
 /** What a member answers to the leader's probe. */

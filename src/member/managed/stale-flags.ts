@@ -46,8 +46,8 @@ function blockedRecoveryWarning(facts: FlagFacts): string | undefined {
   // A pod gets the current flags when it is recreated, whatever the running one has.
   const getsNewFlags = facts.usesDns === true && facts.isOutsideKubernetes !== true;
   if (!isAutomatic || isChanging || getsNewFlags) return undefined;
-  const isEntryOf = ({ url, name }: ListedPeer, member: MemberRecord) =>
-    member.peerURLs.includes(url) || member.name === name;
+  const isEntryOf = ({ url, registeredUrl }: ListedPeer, member: MemberRecord) =>
+    member.peerURLs.some((one) => one === url || one === registeredUrl);
   const strangersOf = ({ ID }: MemberRecord) =>
     (probeOf(ID)?.listedPeers ?? []).filter((entry) => !members.some((member) => isEntryOf(entry, member)));
   const stale = members.filter((one) => {
