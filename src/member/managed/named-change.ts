@@ -86,7 +86,9 @@ function conflictOf({ add, remove }: NamedChange, facts: Membership): Waiting | 
   if (remove === undefined) return undefined;
   const names = intendedNames(facts);
   const { length } = names.filter((name) => name === remove);
-  if (length === 0 && !(add === undefined && hasLeftPlace(remove, facts)))
+  // A repair does not readmit an excluded name.
+  const isFormer = hasLeftPlace(remove, facts) && !(add === remove && isExcluded(record, remove));
+  if (length === 0 && !isFormer)
     return {
       reason: "configuration",
       message: `no member is named ${remove}; specify one of ${names.join(", ")}`,
@@ -139,7 +141,7 @@ function expectedBesides(name: string, record: ManagedRecord) {
 
 function without(name: string, { record, members }: Membership): ManagedRecord {
   const expected = expectedBesides(name, record);
-  const excluded = [...(record.excluded ?? []), name].slice(-excludedMax);
+  const excluded = [...new Set([...(record.excluded ?? []), name])].slice(-excludedMax);
   return withSize(record.size - 1, { record: { ...record, expected, excluded }, members });
 }
 

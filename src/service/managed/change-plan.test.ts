@@ -3,8 +3,10 @@ import { create } from "@bufbuild/protobuf";
 import { isMajority } from "../../base/domain/majority";
 import { readArguments } from "../../config/arguments";
 import { buildOptions } from "../../config/complete-options";
+import { decideChange, intendedNames } from "../../member/managed/named-change";
 import type { QuorumCheck } from "../../member/membership/quorum-guard";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
+import type { ManagedRecord } from "../../state/managed-record";
 import { nameProblem, planChange } from "./change-plan";
 import type { MachineTask } from "./machine-tasks";
 import { type NamedChange, planScale } from "./state";
@@ -140,4 +142,23 @@ test("the preview of scaling mentions a pending replacement", () => {
   const record = { ...facts.record, size: 4, expected: [{ name: "db-5", replaces: "db-3" }] };
   expect(planScale(3, { ...facts, record }).warnings.join()).toContain("cancels the replacement of db-3");
   expect(planScale(4, { ...facts, record }).warnings.join()).toContain("decreases by one");
+});
+
+test("the members that a forced recovery has removed can be replaced, and the size stays", () => {
+  const facts = factsOf(["db-1"]);
+  const addresses = ["db-1", "db-2", "db-3"].map((name) => ({ name, peerUrl: `https://${name}:2380` }));
+  let record: ManagedRecord = { ...facts.record, size: 3, addresses };
+  expect(decideChange({ remove: "db-2", add: "db-2" }, { ...facts, record })).toEqual({ record });
+  for (const change of [
+    { remove: "db-2", add: "db-4" },
+    { remove: "db-3", add: "db-5" },
+  ]) {
+    const decided = decideChange(change, { ...facts, record });
+    if ("reason" in decided) throw new Error(decided.message);
+    record = decided.record;
+    expect(record.size).toBe(3);
+    const repair = { ...change, add: change.remove };
+    expect(decideChange(repair, { ...facts, record })).toHaveProperty("reason", "configuration");
+  }
+  expect(intendedNames({ ...facts, record })).toEqual(["db-1", "db-4", "db-5"]);
 });
