@@ -4,14 +4,14 @@ import { dirname } from "node:path";
 import { logStreams } from "./flags";
 import type { ServerOptions } from "./server-options";
 
-export function logDirectoryProblem({
-  logOutputs,
-  logRotation,
-  settingOrigins,
-}: ServerOptions): string | undefined {
-  // With log rotation, the server creates the missing directory itself.
-  if (logRotation !== undefined) return undefined;
-  const file = logOutputs.find((output) => !logStreams.has(output) && !existsSync(dirname(output)));
-  if (file === undefined) return undefined;
-  return `${settingOrigins["log-outputs"] ?? "--log-outputs"}: directory ${dirname(file)} does not exist`;
+/** The directories that must exist. With log rotation, the server creates a missing one itself. */
+export function logDirectoriesOf({ logOutputs, logRotation }: ServerOptions): string[] {
+  if (logRotation !== undefined) return [];
+  return logOutputs.flatMap((output) => (logStreams.has(output) ? [] : dirname(output)));
+}
+
+export function logDirectoryProblem(options: ServerOptions): string | undefined {
+  const missing = logDirectoriesOf(options).find((directory) => !existsSync(directory));
+  if (missing === undefined) return undefined;
+  return `${options.settingOrigins["log-outputs"] ?? "--log-outputs"}: directory ${missing} does not exist`;
 }

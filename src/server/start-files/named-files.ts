@@ -2,6 +2,7 @@
 import { statSync } from "node:fs";
 import { attempt } from "../../base/attempt";
 import type { MasterKeySource } from "../../base/crypto/master-key-source";
+import { logDirectoriesOf } from "../../config/log-directories";
 import type { Environment } from "../../config/parse";
 import type { ServerOptions, TlsSettings } from "../../config/server-options";
 import type { JwtOptions } from "../../service/auth/jwt";
@@ -20,6 +21,7 @@ const tlsFiles = (tls: TlsSettings | undefined) =>
  */
 export const fileKinds = {
   config: { label: "configuration file", warnsIfStale: false },
+  log: { label: "log file", warnsIfStale: false },
   masterKey: { label: "master key file", warnsIfStale: false },
   oldMasterKey: { label: "old master key file", warnsIfStale: false },
   clusterSecret: { label: "cluster secret file", warnsIfStale: false },
@@ -35,6 +37,7 @@ export type FileKind = keyof typeof fileKinds;
 export function filesOf(options: ServerOptions): Record<FileKind, string[]> {
   return {
     config: given(options.configFile?.path),
+    log: logDirectoriesOf(options),
     masterKey: keyFile(options.encryption.key),
     oldMasterKey: keyFile(options.encryption.oldKey),
     clusterSecret: given(options.managed?.secretFile),

@@ -54,6 +54,8 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
     const parsed = parseCommandLine(running.configFile!.argv, environment);
     if (parsed.kind === "refused") throw new Error(parsed.line.replace(/^keelson: /, ""));
     if (parsed.kind === "server") options = parsed.options;
+  });
+  read("log", () => {
     const logProblem = logDirectoryProblem(options);
     if (logProblem !== undefined) throw new Error(logProblem);
   });

@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
 import { systemClock } from "../../base/system";
@@ -117,4 +117,15 @@ test("a configuration file with a log file in a missing directory would not star
   expect(await files.check(member)).toBeUndefined();
   writeFileSync(path, `log-outputs: [${directory}/missing/keelson.log]`);
   expect((await files.check(member))?.forRoot?.text).toContain(`${directory}/missing does not exist`);
+});
+
+test("a member whose log directory was deleted would not start", async () => {
+  const directory = join(scratchDir("start-files"), "logs");
+  mkdirSync(directory);
+  const files = startFilesOf(`--log-outputs=stderr,${directory}/keelson.log`);
+  expect(await files.check(member)).toBeUndefined();
+  rmSync(directory, { recursive: true });
+  expect((await files.check(member))?.forRoot?.text).toContain(`${directory} does not exist`);
+  mkdirSync(directory);
+  expect(await files.check(member)).toBeUndefined();
 });
