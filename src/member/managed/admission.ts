@@ -76,7 +76,7 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
   if (waiting !== undefined) return { kind: "wait", waiting };
 
   const isRepair = place !== undefined;
-  const reason = isRepair ? printable(request.reason) : `the intended size is ${record.size}`;
+  const reason = isRepair ? repairReason(request, place.name) : `the intended size is ${record.size}`;
   const join: Join = {
     name,
     peerUrls: request.peerUrls,
@@ -96,6 +96,11 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
       }
     : { record: { ...record, joins } };
   return { kind: "begin", update, replaces: old?.ID };
+}
+
+/** The steps of a repair show the new name, also for the removal of the old id. */
+function repairReason({ name, reason }: JoinRequest, oldName: string): string {
+  return printable(oldName === "" || oldName === name ? reason : `${reason} (previously named ${oldName})`);
 }
 
 /** The member diverged again after a repair, and each further repair would leave another copy of the data on the disk. */
