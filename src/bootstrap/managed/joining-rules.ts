@@ -76,7 +76,7 @@ function splitAmong(members: readonly RunningPeer[]): Waiting | undefined {
   if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
     return otherCluster(
       `a forced recovery has split the cluster, which has leaders at ${urlsOf(leaders)}; ` +
-        "stop the members of one side and empty their data directories",
+        "stop the members of one side and empty their data directories and any --wal-dir",
     );
   }
   const twins = members.filter((one) => members.some((other) => areTwins(one, other)));

@@ -511,7 +511,7 @@ export class ManagedNode {
     const restoredData = restoredDataOf(formation);
     removeJoinPlan(dataDirectory, disk);
     if (restoredData !== undefined) {
-      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory`;
+      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory and any --wal-dir`;
       if (!(await foundRestored(restoredData, founding, this.#volume, this.#io)))
         return { reason: "configuration", message };
     } else if (restore === undefined)

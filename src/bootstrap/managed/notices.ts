@@ -34,7 +34,7 @@ const split = (name: string): Waiting => ({
   member: name,
   message:
     `${name} runs as a separate cluster since a forced recovery; stop it, save any writes that it has ` +
-    "accepted, empty its data directory, and start it without --force-new-cluster-on",
+    "accepted, empty its data directory and any --wal-dir, and start it without --force-new-cluster-on",
 });
 
 const kept = (name: string, folders: readonly string[]): Waiting => ({

@@ -81,7 +81,7 @@ export function restoreConflict(
     .join(", ");
   const message = others.every(({ restoredData }) => restoredData !== undefined)
     ? `a different snapshot, or different flags, were used to restore ${names}; restore the same snapshot on all ` +
-      "members, or empty the data directories of those that have the wrong one"
+      "members, or empty the data directories and any --wal-dir of those that have the wrong one"
     : `there is data of another cluster on ${names}; to join that cluster, empty ${dataDirectory}. To use the ` +
       "snapshot instead, stop all members and restore it on each";
   return { reason: "other-cluster", message };

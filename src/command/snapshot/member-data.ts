@@ -95,7 +95,7 @@ function logFolderOf(folder: string): string {
   const beside = walDirectory === undefined ? undefined : join(walDirectory, basename(folder));
   if (beside !== undefined && logExists(beside, disk)) return beside;
   throw new BadSnapshot(
-    `${folder} has no Raft log; if the member uses --wal-dir, copy the directory of the same name from there to ` +
-      `${inside}. To restore without the latest writes, create ${inside} as an empty directory`,
+    `${folder} has no Raft log; if the member uses --wal-dir, copy that directory to ${inside}. For data that ` +
+      `a repair has set aside, copy its subdirectory ${basename(folder)} instead. To restore without the latest writes, create ${inside} as an empty directory`,
   );
 }

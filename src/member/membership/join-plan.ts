@@ -49,7 +49,7 @@ export function readJoinPlan(dataDirectory: string, disk: Disk): JoinPlan | unde
   } catch (error) {
     throw new Error(
       `cannot read ${path} (${messageOf(error)}). If this member has served requests before, delete the ` +
-        "file. Otherwise remove the member from the cluster, empty its data directory, and join again",
+        "file. Otherwise remove the member from the cluster, empty its data directory and any --wal-dir, and join again",
       { cause: error },
     );
   }

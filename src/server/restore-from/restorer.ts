@@ -135,7 +135,7 @@ export class Restorer implements RestoreHook {
       throw new BackupError(
         error.kind,
         `${error.message.split(";")[0]}; every member requires the same files and the same release. If the ` +
-          "files are lost, empty the data directories of the waiting members and restart them",
+          "files are lost, empty the data directories and any --wal-dir of the waiting members and restart them",
       );
     }
     if (this.#isTest) return;

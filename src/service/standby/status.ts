@@ -94,7 +94,7 @@ export function standbyCondition(facts: ConditionFacts): Condition | undefined {
 const hasOwnData = failed(
   "standby",
   "--standby-of is ignored, because this cluster has data of its own. The cluster is writable and copies nothing.",
-  "Remove the flag, or start the standby with empty data directories.",
+  "Remove the flag, or start the standby with empty data directories (and --wal-dir, if set).",
 );
 const lacksFlag = failed(
   "standby",

@@ -110,7 +110,8 @@ export function oddSizeAdvice(deployment: Deployment): string {
 }
 
 export function replaceAdvice(deployment: Deployment, who: string): string {
-  if (deployment === "static") return `Remove ${who} and rejoin it with an empty data directory.`;
+  if (deployment === "static")
+    return `Remove ${who} and rejoin it with an empty data directory (and --wal-dir, if set).`;
   if (hasPods(deployment)) return `Delete the PersistentVolumeClaim and the pod of ${who}.`;
   return `Stop ${who}, empty its data directory, and start it again.`;
 }
@@ -119,7 +120,7 @@ export function replaceAdvice(deployment: Deployment, who: string): string {
 export function totalLossAdvice(deployment: Deployment): string {
   const emptying = hasPods(deployment)
     ? "delete all PersistentVolumeClaims and pods"
-    : "empty all data directories";
+    : `empty all data directories and any ${deployment === "systemd" ? variableOf("wal-dir") : "--wal-dir"}`;
   // Without --peers, --restore-from restores only one member.
   return deployment === "static"
     ? `${emptying}, and restore a backup on one member with --restore-from`
