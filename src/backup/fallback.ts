@@ -9,6 +9,7 @@ import type { Segment } from "./segment";
 import { checkFile } from "../destination/checked";
 import type { Store } from "../destination/store";
 import { staleStateWarnings } from "./standby";
+import { outdatedPasswordsWarning } from "../state/standby/outdated-passwords";
 
 interface Outcome<Result> {
   readonly result: Result;
@@ -35,10 +36,15 @@ export async function restoreWithFallback<Result>(
   for (let tried = plan; ;) {
     try {
       let { standbyUntilMs } = tried.backup;
-      const result = await restore({ ...tried, onReplayed: (untilMs) => void (standbyUntilMs = untilMs) });
+      let ofPasswords: string[] = [];
+      const result = await restore({
+        ...tried,
+        onReplayed: (untilMs) => void (standbyUntilMs = untilMs),
+        onOutdatedPasswords: (outdated) => void (ofPasswords = [outdatedPasswordsWarning(outdated)]),
+      });
       const used = `used backup ${tried.backup.name} and the archived log instead`;
       const bypassed = [...(plan.skipped ?? []), ...damage].map((problem) => `${problem}; ${used}`);
-      const warnings = [...bypassed, ...staleStateWarnings(plan, standbyUntilMs)];
+      const warnings = [...bypassed, ...staleStateWarnings(plan, standbyUntilMs), ...ofPasswords];
       return { result, backup: tried.backup, standbyUntilMs, bypassed, warnings };
     } catch (error) {
       if (error instanceof MissingIdentity && damage.length > 0)

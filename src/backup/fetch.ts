@@ -18,6 +18,7 @@ import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
 import { isDiskFull } from "./restore-space";
 import type { Store } from "../destination/store";
+import { EtcdDatabase } from "../storage/etcd-files/database";
 
 const pieceBytes = 1024 ** 2;
 const vacuumPages = 1_000;
@@ -40,9 +41,14 @@ export async function fetchSnapshot(
   try {
     mkdirSync(folder, { mode: 0o700 });
     const { name, bytes } = plan.backup;
-    if (plan.segments.length === 0)
+    if (plan.segments.length === 0) {
       await askAgain(store, `${name}.db`, () => download(store, plan.backup, snapshot, progress), { bytes });
-    else {
+      if (plan.backup.standbyUntilMs !== undefined) {
+        using file = new EtcdDatabase(snapshot, store.localKeys);
+        const outdated = file.outdatedPasswords();
+        if (outdated !== undefined) plan.onOutdatedPasswords?.(outdated);
+      }
+    } else {
       const step = (at: number) => stepOf(progress, bytes, at, 2);
       const state = join(folder, "state");
       ({ revision } = await buildDatabase(store, plan, state, step(0)));

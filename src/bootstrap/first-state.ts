@@ -30,6 +30,7 @@ import { LogFullError } from "../storage/wal/errors";
 import { createLog } from "../storage/wal/open-log";
 import { type Founding, foundingTerm } from "../member/membership/bootstrap";
 import { databasePathOf, unfinishedName } from "../member/snapshots/generations";
+import { warningOf } from "../state/standby/outdated-passwords";
 
 /**
  * The highest revision that a restored cluster may start at. JavaScript integers are exact only up to 2^53, so this
@@ -183,7 +184,7 @@ export function rebase(path: string, first: FirstState, keys?: DataKeys): Conten
   rebaseOpen(database, first);
   // Checks all rows and checksums, as a starting member does.
   const state = StateMachine.open(database);
-  const contents = contentsOf(state);
+  const contents = { ...contentsOf(state), ...warningOf(state.standby.record?.outdatedPasswords) };
   state.close();
   database.run("PRAGMA wal_checkpoint(TRUNCATE)");
   return contents;

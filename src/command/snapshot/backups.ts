@@ -151,7 +151,8 @@ export async function restoreBackup(source: string, member: NewMember, call: Bac
   if (hasEncryptedFiles(plan)) warnIfUnencrypted(source, member, call.say);
   const lastRecipients = await lastRecipientsAt(new Catalog(store), plan.backup.series);
   let reached = { backup: "", reachedRevision: 0, warnings: [] as readonly string[] };
-  const restored = await withProgress(
+  // The warnings of the replay include this one.
+  const { warning: _, ...restored } = await withProgress(
     (report) =>
       makeDataDirectory({ ...member, lastRecipients }, async (path, keys) => {
         const local = withIdentities(store, store.identities ?? [], keys);

@@ -69,6 +69,8 @@ export interface Restored {
   readonly users: number;
   /** Number of alarms that were dropped, because they refer to members of the old cluster. */
   readonly droppedAlarms: number;
+  /** See {@link Contents.warning}. */
+  readonly warning?: string;
 }
 
 /** Describes the data from which a new member is restored. */
@@ -151,7 +153,8 @@ export function warnIfUnencrypted(source: string, member: NewMember, say: (text:
   );
 }
 
-export function warnOfLostRevocations({ users }: Restored, say: (text: string) => void): void {
+export function warnOfLostRevocations({ users, warning }: Restored, say: (text: string) => void): void {
+  if (warning !== undefined) say(`warning: ${warning}`);
   if (users > 0) say(`warning: ${lostRevocationsWarning}`);
 }
 
@@ -175,12 +178,23 @@ export function firstStateOf(member: NewMember, sha256: string): FirstState {
 }
 
 export function restoredOf(member: NewMember, made: FirstState & Contents, droppedAlarms: number): Restored {
-  const { founding, sha256, revision, keys, leases, users } = made;
+  const { founding, sha256, revision, keys, leases, users, warning } = made;
   const { dataDirectory } = member;
   const clusterId = hex16(founding.identity.clusterId);
   const memberId = hex16(founding.identity.memberId);
   const clusterToken = tokenOf(member, sha256);
-  return { dataDirectory, clusterId, memberId, clusterToken, revision, keys, leases, users, droppedAlarms };
+  return {
+    dataDirectory,
+    clusterId,
+    memberId,
+    clusterToken,
+    revision,
+    keys,
+    leases,
+    users,
+    droppedAlarms,
+    ...(warning !== undefined && { warning }),
+  };
 }
 
 /** Creates and locks the data directory for `restore`. If that fails, removes what this function created. */

@@ -45,7 +45,7 @@ interface SaveOptions {
 }
 
 /** An encrypted file cannot be read back, so less is known about it. */
-interface EncryptedFacts extends Pick<SnapshotFacts, "sha256" | "revision"> {
+interface EncryptedFacts extends Pick<SnapshotFacts, "sha256" | "revision" | "warning"> {
   readonly recipients: readonly string[];
   readonly verification: "checksum";
 }

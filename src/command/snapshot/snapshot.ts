@@ -86,10 +86,12 @@ const saveCommand = command({
       keep,
       recipients,
     };
-    printFacts(flags, {
-      file,
-      ...(await withProgress((report) => save(options, report), progressOf(flags))),
-    });
+    const { warning: ofPasswords, ...saved } = await withProgress(
+      (report) => save(options, report),
+      progressOf(flags),
+    );
+    printFacts(flags, { file, ...saved });
+    if (ofPasswords !== undefined) say(`warning: ${ofPasswords}`);
     const warning = etcdQuotaWarning(statSync(file).size);
     if (warning !== undefined) say(warning);
   },
@@ -181,7 +183,8 @@ const restoreCommand = command({
     const [file] = call.arguments;
     const member = { ...newMemberOf(flags.dataDir, flags), masterKeys: masterKeysOf(flags) };
     const print = (restored: Restored): void => {
-      printFacts(flags, restored);
+      const { warning: _, ...facts } = restored;
+      printFacts(flags, facts);
       warnOfLostRevocations(restored, call.say);
     };
     const { skipHashCheck, ignoreCorruptAlarm } = flags;

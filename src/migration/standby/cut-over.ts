@@ -13,6 +13,7 @@ import { KeelsonTarget } from "../keelson-target";
 import { sleep, timeout } from "../ports";
 import { hashTimeoutMs, type Store } from "../store";
 import type { Display, StandbyControl } from "../target";
+import { outdatedPasswordsWarning } from "../../state/standby/outdated-passwords";
 
 const renewalIntervalMs = 5_000;
 const resumeTimeoutMs = 2_000;
@@ -92,19 +93,19 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
         `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source, and later changes of users, are missing`,
       );
       if (hasOutdatedPasswords(access))
-        display.say(
-          "warning: the source's latest passwords and revocations were not copied; the earlier passwords become valid again",
-        );
+        display.say("removing the suspended passwords of users without the root role");
       display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
       const standby = { action: Action.RELEASE, run: this.run };
       const found = await store.call("moveIn", { standby }, hashTimeoutMs);
+      const { releaseSnapshot, outdatedPasswords } = standbyRecordIn(found)!;
+      if (outdatedPasswords) display.say(`warning: ${outdatedPasswordsWarning(outdatedPasswords)}`);
       return {
         revision: Number(found.revision),
         keys,
         sourceRevision: this.revision,
         completeUntil: new Date(confirmed!.untilMs).toISOString(),
-        snapshot: standbyRecordIn(found)!.releaseSnapshot!,
+        snapshot: releaseSnapshot!,
       };
     } catch (error) {
       await this.resume();

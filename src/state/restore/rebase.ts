@@ -9,6 +9,7 @@ import { rowsOfKinds } from "../database/kinds";
 import { ancestorsMax, type Lineage, mergeAncestors } from "../lineage";
 import { storedKinds } from "../stored-kinds";
 import { removeRows } from "./rows";
+import { removeOutdatedPasswords } from "../standby/outdated-passwords";
 
 interface RebaseOptions {
   /** The membership changes that add the founding members of the new cluster. */
@@ -61,7 +62,9 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
 }
 
 /** A cluster that is restored from a standby is writable. */
-function endStandby({ standby, migration, times, store }: Generation): void {
+function endStandby({ standby, auth, migration, times, store }: Generation): void {
+  if (standby.record === undefined) return;
+  standby.update({ outdatedPasswords: removeOutdatedPasswords({ standby, auth }) });
   if (standby.active === undefined) return;
   // All founders must store the same record, so this uses the time of the last revision, and not their clocks.
   for (const _ of times.load(new RowSum()));

@@ -14,6 +14,7 @@ import type { ApplyResult } from "../results";
 import { appliedFilesKind, baselineKind, grantedAccessKind } from "../setup";
 import { findingsCodec, type StandbyRecord, standbySourceId } from "./record";
 import { mayBecomeStandby } from "./rules";
+import { removeOutdatedPasswords } from "./outdated-passwords";
 
 interface StandbyContext extends MigrationContext {
   readonly leases: { readonly size: number };
@@ -70,6 +71,7 @@ function begin(context: StandbyContext): void {
     role: "standby",
     takeover: undefined,
     lastRevision: undefined,
+    outdatedPasswords: undefined,
     // The users of a recovered cluster may have been changed locally, so they are copied again.
     access: access && { ...access, version: "", passwords: undefined },
   });
@@ -110,14 +112,17 @@ function takeOver(
 
 /** Promotes the standby without its source. Clients may have seen later revisions there, so they must read again. */
 function release(
-  { standby, migration, store, times }: StandbyContext,
+  { standby, auth, migration, store, times }: StandbyContext,
   { revision, snapshot }: StandbyChange_Release,
   nowMs: number,
 ): Outcome {
   const fromRevision = BigInt(store.revision);
   if (revision <= fromRevision) return "badMove";
+  standby.update({
+    releaseSnapshot: snapshot,
+    outdatedPasswords: removeOutdatedPasswords({ standby, auth }),
+  });
   standby.end("promoted", nowMs);
-  standby.update({ releaseSnapshot: snapshot });
   migration.skipStep();
   migration.source.remove();
   store.publishAdopted(Number(revision));

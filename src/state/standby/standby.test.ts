@@ -10,6 +10,13 @@ import { StateMachine } from "../state-machine";
 import { apply, bytes, compact, type Operation, put, reopened } from "../test-support";
 import { type Delay, withDelay } from "./delays";
 import { type Findings, standbySourceId } from "./record";
+import { join } from "node:path";
+import { scratchDir } from "../../../test/tools/server";
+import { nameOf } from "../../migration/etcd-users";
+import { EtcdDatabase } from "../../storage/etcd-files/database";
+import { SnapshotWriter } from "../../storage/etcd-files/snapshot-writer";
+import { snapshotToDatabase } from "../../storage/snapshot-file";
+import type { AuthContents } from "../auth/auth-table";
 
 type Change = NonNullable<Extract<Operation, { case: "standby" }>["value"]["change"]>;
 
@@ -21,6 +28,7 @@ class Cluster {
     const { result } = apply(this.state, operation, 1, {
       version: standbyLevel,
       byMember,
+      user: "root",
       proposedAtMs: BigInt(this.nowMs),
     });
     return result.kind === "refused" ? result.name : "applied";
@@ -183,5 +191,75 @@ test("the list of delays is bounded, and still covers every delay", () => {
   expect([delays.length, delays[0]]).toEqual([
     200,
     { fromMs: 10, untilMs: 8_015, fromRevision: 1, untilRevision: 802 },
+  ]);
+});
+
+function withUsers(passwordsVersion: string): Cluster {
+  const cluster = new Cluster().begin().confirm();
+  const passwords = { version: passwordsVersion, atMs: 0 };
+  const access = {
+    version: "2",
+    revision: 2,
+    isEnabled: true,
+    hasUsers: true,
+    passwords,
+    verifiedUsers: ["own"],
+  };
+  const users = ["app", "own", "root"].map((name) => ({
+    name: bytes(name),
+    password: bytes("hash"),
+    roles: name === "root" ? [name] : [],
+  }));
+  cluster.change({
+    case: "findings",
+    value: { json: JSON.stringify({ access }), auth: { enabled: true, users } },
+  });
+  return cluster;
+}
+
+const withPassword = ({ users }: AuthContents): string[] =>
+  users
+    .filter(({ password }) => password.length > 0)
+    .map(nameOf)
+    .sort();
+
+function snapshotOf({ state }: Cluster): string {
+  const path = join(scratchDir("standby"), "snapshot.db");
+  state.flush();
+  new SnapshotWriter(state.database).writeFile(path);
+  return path;
+}
+
+test.each<[string, (cluster: Cluster) => AuthContents]>([
+  [
+    "a release",
+    (cluster) => {
+      cluster.change({ case: "takeOver", value: { run: "a" } });
+      cluster.change({ case: "release", value: { run: "a", revision: 100n } });
+      return cluster.state.auth.contents();
+    },
+  ],
+  ["an offline restore", (cluster) => cluster.recover().state.auth.contents()],
+  [
+    "a snapshot for etcd",
+    (cluster) => {
+      using file = new EtcdDatabase(snapshotOf(cluster));
+      return file.auth();
+    },
+  ],
+])("%s removes suspended passwords, except those of administrators", (_what, leave) => {
+  expect(withPassword(leave(withUsers("1")))).toEqual(["own", "root"]);
+  expect(withPassword(leave(withUsers("2")))).toEqual(["app", "own", "root"]);
+});
+
+test("a snapshot names the suspended passwords, and reproduces the standby's users for a replay", () => {
+  const path = snapshotOf(withUsers("1"));
+  const { warning } = snapshotToDatabase(path, `${path}.state`, () => {});
+  expect(warning).toMatch(/set new passwords for "app",.*change the passwords of "root",/);
+  using database = openStateDatabase(`${path}.state`);
+  const { auth, standby } = StateMachine.open(database);
+  expect([withPassword(auth.contents()), standby.isPasswordSuspended("app")]).toEqual([
+    ["app", "own", "root"],
+    true,
   ]);
 });

@@ -12,7 +12,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
 import { type BoltFile, BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
-import { ownFacts, savedGenerations, savedRestoreRevision } from "./own-bucket";
+import { type OwnFacts, ownFacts, savedGenerations, savedRestoreRevision } from "./own-bucket";
 import type { DataKeys } from "../../base/crypto/data-keys";
 
 const newestMinorVersion = 7;
@@ -131,6 +131,11 @@ export class EtcdDatabase {
       users: Array.from(bolt.entries(buckets.users), ({ value }) => this.#decode(UserSchema, value)),
       roles: Array.from(bolt.entries(buckets.roles), ({ value }) => this.#decode(RoleSchema, value)),
     };
+  }
+
+  /** Undefined once etcd or etcdutl has written to the file, because the passwords may have been set since. */
+  outdatedPasswords(): OwnFacts["outdatedPasswords"] {
+    return this.appliedIndex === 0 ? ownFacts(this.bolt, 0)?.outdatedPasswords : undefined;
   }
 
   generations(): ReadonlyMap<string, number> {

@@ -25,6 +25,7 @@ import { storedKinds } from "../../state/stored-kinds";
 import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
 import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
+import type { OutdatedPasswords } from "../../state/standby/record";
 
 const bucketName = "keelson";
 const factsKey = Buffer.from("facts");
@@ -58,6 +59,11 @@ export interface OwnFacts {
    * source's setting, so that an etcd restored from the file accepts its clients. Keelson enables it again.
    */
   readonly hasOwnAuth?: true;
+  /**
+   * The file is from a standby whose passwords were suspended. etcd's bucket lacks the `removed` ones. `hashes` has them
+   * in the same order, in base64, because a backup must reproduce the standby's exact state until the restore ends it.
+   */
+  readonly outdatedPasswords?: OutdatedPasswords & { readonly hashes: readonly string[] };
 }
 
 interface OwnContent {
