@@ -208,7 +208,7 @@ function withQuotas(
 }
 
 function changeAuth(
-  { store, auth, tokens, cluster }: ApplyContext,
+  { store, auth, tokens, cluster, standby }: ApplyContext,
   request: AuthChange,
   command: Command,
 ): ApplyResult {
@@ -217,6 +217,8 @@ function changeAuth(
   const isUpkeep = change.case === "login" && change.value.stored?.digest === "";
   const refusal = isUpkeep ? undefined : auth.change(request, command.version, Number(command.proposedAtMs));
   if (refusal !== undefined) return refused(store, refusal);
+  if (change.case === "userAdd" || change.case === "userChangePassword")
+    standby.endSuspension(change.value.name);
   if (change.case !== "login") return { kind: "auth", revision, change };
   const { name, tokenPrefix, stored } = change.value;
   const index = cluster.journal.position.appliedIndex + 1;

@@ -4,9 +4,9 @@ import { hourMs } from "../../base/text/duration";
 import type { User } from "../../proto/gen/etcd/auth_pb";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
 import { hasOutdatedPasswords, type SourceAccess } from "../../state/standby/record";
-import { nameOf } from "../etcd-users";
+import { nameOf, textOf } from "../etcd-users";
 import { withAuthOf } from "../kept-auth";
-import { ignoring } from "../store";
+import { allKeys, ignoring } from "../store";
 import type { SourceSnapshot } from "../target";
 import { pause, type Session } from "./session";
 import { downloadSnapshot, snapshotWaitMs } from "./snapshot-pace";
@@ -81,12 +81,40 @@ export class AccessCopier {
     const known = (await host.view()).record.access;
     const reading = await readAccess(source);
     const isNew = passwords !== undefined || reading.version !== known?.version;
-    const listed =
-      isNew && (this.#isTrusted || isLaterVersion(reading, known)) ? await reading.contents() : undefined;
+    const isLater = isLaterVersion(reading, known) && uncheckedVersionOf(reading) !== known?.version;
+    const listed = isNew && (this.#isTrusted || isLater) ? await reading.contents() : undefined;
+    const isChecked =
+      listed !== undefined && this.#isTrusted && (passwords !== undefined || (await this.#hasOwnRevision()));
     // Any client can change the users of a frozen etcd 3.4 or 3.5, so check for a freeze after reading them.
     await source.inspect();
     if (source.wasFrozen && known === undefined) throw new Error(frozenSourceText);
-    if (listed !== undefined && !source.wasFrozen) await this.#store(reading, listed, passwords);
+    if (listed === undefined || source.wasFrozen) return;
+    if (isChecked) await this.#store(reading, listed, passwords);
+    else if (isLater) await this.#storeRemovals(reading, listed, known!);
+  }
+
+  /** An online restore of the source compacts it, and the session may not have noticed that yet. */
+  async #hasOwnRevision(): Promise<boolean> {
+    const { source, target } = this.session;
+    const read = source.call("range", {
+      key: allKeys.key,
+      countOnly: true,
+      revision: BigInt(target.revision),
+    });
+    return (await read.catch(ignoring("compacted"))) !== undefined;
+  }
+
+  /** The source may have been restored with earlier users, so nothing that it grants is copied. */
+  async #storeRemovals(reading: AccessReading, listed: AuthContents, known: SourceAccess): Promise<void> {
+    const { host } = this.session;
+    const access = { ...known, version: uncheckedVersionOf(reading), revision: reading.revision };
+    if (!known.hasUsers) return host.save({ access, needsCredentials: true });
+    const auth = commonAccess(await host.auth(), listed);
+    const verifiedUsers = known.isEnabled ? await this.#verifyOwnLogin(auth.users) : [rootName];
+    await host.save(
+      { access: { ...access, verifiedUsers }, needsCredentials: true },
+      { ...auth, generations: [] },
+    );
   }
 
   async #store(
@@ -101,11 +129,11 @@ export class AccessCopier {
       version,
       revision,
       isEnabled,
-      hasUsers: listed.users.length + listed.roles.length > 0,
+      hasUsers: listed.users.length > 0,
       passwords: passwords ? { version: passwords.version, atMs: nowMs } : record.access?.passwords,
       verifiedUsers: [],
     };
-    // As in a migration, the standby keeps its own users if the source has none.
+    // The standby keeps its own users and roles until the source has users.
     if (!access.hasUsers && !hadUsers) return host.save({ access });
     const withHashes = passwords?.snapshot.auth() ?? (hadUsers ? await host.auth() : undefined);
     const users = withPasswordsOf(withHashes?.users ?? [], listed.users);
@@ -143,10 +171,36 @@ function needsPasswords(access: SourceAccess | undefined, nowMs: number): boolea
 
 /**
  * Checking the source's history may have to wait an hour for a snapshot, and access must be withdrawn sooner. Meanwhile,
- * this rule keeps out the users of a source that was wiped or restored.
+ * this rule keeps a source that was wiped, or restored offline, from removing users.
  */
 function isLaterVersion(reading: AccessReading, known: SourceAccess | undefined): boolean {
   return known !== undefined && reading.isEnabled && reading.revision >= known.revision;
+}
+
+/** Differs from the source's version, so that passwords are suspended, and everything is copied after the check. */
+function uncheckedVersionOf({ version }: AccessReading): string {
+  return `${version} unchecked`;
+}
+
+/** Returns `own` without the users, roles, grants and permissions that `source` lacks. */
+function commonAccess(own: AuthContents, source: AuthContents): AuthContents {
+  const grants = new Map(source.users.map((user) => [nameOf(user), user.roles]));
+  const permissions = new Map(
+    source.roles.map((role) => [nameOf(role), new Set(role.keyPermission.map(textOf))]),
+  );
+  return {
+    ...own,
+    users: own.users.flatMap((user) => {
+      const granted = grants.get(nameOf(user));
+      return granted ? { ...user, roles: user.roles.filter((role) => granted.includes(role)) } : [];
+    }),
+    roles: own.roles.flatMap((role) => {
+      const permitted = permissions.get(nameOf(role));
+      return permitted
+        ? { ...role, keyPermission: role.keyPermission.filter((one) => permitted.has(textOf(one))) }
+        : [];
+    }),
+  };
 }
 
 /** A user whose hash is unknown gets an empty one, which matches no password. */

@@ -14,7 +14,7 @@ const AccessShape = Type.Object({
   /** The source's auth revision. 0 for etcd 3.4. */
   revision: Type.Number(),
   isEnabled: Type.Boolean(),
-  /** Whether the source has users or roles. */
+  /** Whether the source has users. Roles alone grant nothing, so they do not replace the standby's own users. */
   hasUsers: Type.Boolean(),
   /** The `version` and the time at which the password hashes were last copied. */
   passwords: optional(Type.Object({ version: Type.String(), atMs: Type.Number() })),

@@ -29,6 +29,7 @@ class Cluster {
       version: standbyLevel,
       byMember,
       user: "root",
+      authRevision: this.state.auth.revision,
       proposedAtMs: BigInt(this.nowMs),
     });
     return result.kind === "refused" ? result.name : "applied";
@@ -260,6 +261,16 @@ test("a snapshot names the suspended passwords, and reproduces the standby's use
   const { auth, standby } = StateMachine.open(database);
   expect([withPassword(auth.contents()), standby.isPasswordSuspended("app")]).toEqual([
     ["app", "own", "root"],
+    true,
+  ]);
+});
+
+test("on a standby that has stopped, setting a password ends its suspension", () => {
+  const cluster = withUsers("1");
+  cluster.save({ divergence: "the source was restored" });
+  cluster.send({ case: "auth", value: { change: { case: "userChangePassword", value: { name: "app" } } } });
+  expect(["app", "root"].map((name) => cluster.state.standby.isPasswordSuspended(name))).toEqual([
+    false,
     true,
   ]);
 });

@@ -5,7 +5,7 @@ import { markIntervalMs, type TimeMarks } from "../history/time-marks";
 import { arrivalToleranceMs, type Delay, delaysKind, withDelay } from "./delays";
 import { hasOutdatedPasswords, isPartial, lacksCopy, standbyKind, type StandbyRecord } from "./record";
 
-export type StandbyReader = Omit<Standby, "save" | "update" | "confirm" | "end">;
+export type StandbyReader = Omit<Standby, "save" | "update" | "confirm" | "end" | "endSuspension">;
 
 export class Standby {
   readonly #record: CachedValue<StandbyRecord>;
@@ -44,6 +44,13 @@ export class Standby {
   isPasswordSuspended(user: string): boolean {
     const access = this.active?.access;
     return hasOutdatedPasswords(access) && !access!.verifiedUsers.includes(user);
+  }
+
+  /** Called when a password is set locally, which is possible only if the source no longer supplies it. */
+  endSuspension(user: string): void {
+    if (!this.isPasswordSuspended(user)) return;
+    const access = this.record!.access!;
+    this.update({ access: { ...access, verifiedUsers: [...access.verifiedUsers, user] } });
   }
 
   /** The delay that makes the source's state at `timeMs` unknown, if any. */
