@@ -38,6 +38,7 @@ export interface RunFacts {
   readonly startedAtMs: number;
   /** Whether a check has found a backup or its log missing or damaged. */
   readonly hasLoss: boolean;
+  readonly isStandby?: boolean;
 }
 
 /**
@@ -71,6 +72,7 @@ export function completedRun(backup: Backup, run: RunFacts, isAdopted: boolean):
       databaseBytes,
       recipientChanges,
       ...(recipients && { recipients }),
+      ...((run.isStandby === true || backup.standbyUntilMs !== undefined) && { isOfStandby: true }),
     },
     // One late backup covers all missed runs. A backup outside the schedule covers none.
     ...(run.dueMs !== undefined && { doneUntilMs: Math.max(run.dueMs, takenAtMs) }),

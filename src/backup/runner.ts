@@ -210,6 +210,7 @@ export class Runner {
     const facts = {
       predatesReset: this.#series.predatesReset,
       hasCopiedSeries: this.#hasCopiedSeries,
+      isStandby: this.leader.state.standby.active !== undefined,
       recipients: this.leader.recipients(),
       recipientChanges: this.leader.recipientChanges(),
     };
@@ -235,7 +236,12 @@ export class Runner {
     const removals = planRemovals(before.leftovers, before.claims, this.#progress.newest?.name);
     const leftoverProblem = await this.#removeIncomplete(removals.beforeUpload);
 
-    const run: RunFacts = { dueMs, startedAtMs: leader.wallMs(), hasLoss: this.#progress.lost !== undefined };
+    const run: RunFacts = {
+      dueMs,
+      startedAtMs: leader.wallMs(),
+      hasLoss: this.#progress.lost !== undefined,
+      isStandby: leader.state.standby.active !== undefined,
+    };
     const adopted = backupToAdopt(before.backups, run);
     await leader.confirm();
     const backup = adopted ?? (await this.#upload(before, dueMs));

@@ -18,12 +18,20 @@ test.each<[string, Partial<Progress>, Partial<BaseFacts>, boolean]>([
   ["nothing has changed", {}, {}, false],
   ["a reset", {}, { predatesReset: true }, true],
   ["copied series", {}, { hasCopiedSeries: true }, true],
+  ["a promotion", { newest: { ...newest, isOfStandby: true } }, {}, true],
+  ["still a standby", { newest: { ...newest, isOfStandby: true } }, { isStandby: true }, false],
   ["other recipients", {}, { recipients: ["a"] }, true],
   ["a change of recipients that was undone", {}, { recipientChanges: 2 }, true],
   ["a backup of an earlier release", { newest: uncounted }, {}, true],
   ["the first backup is left to the schedule", { newest: undefined }, { recipients: ["a"] }, false],
 ])("new base: %s", (_, recorded, facts, expected) => {
-  const unchanged = { predatesReset: false, hasCopiedSeries: false, recipients: [], recipientChanges: 0 };
+  const unchanged = {
+    predatesReset: false,
+    hasCopiedSeries: false,
+    isStandby: false,
+    recipients: [],
+    recipientChanges: 0,
+  };
   expect(needsNewBase({ ...progress, ...recorded }, { ...unchanged, ...facts })).toBe(expected);
 });
 

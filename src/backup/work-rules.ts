@@ -23,6 +23,7 @@ export interface BaseFacts {
   readonly predatesReset: boolean;
   /** A check has found series that were copied here from the cluster's other destinations. */
   readonly hasCopiedSeries: boolean;
+  readonly isStandby: boolean;
   /** The public keys to which new files are encrypted, and how often they have changed. */
   readonly recipients: readonly string[];
   readonly recipientChanges: number;
@@ -34,6 +35,8 @@ export function needsNewBase(progress: Progress, facts: BaseFacts): boolean {
   if (facts.predatesReset) return true;
   // A recovery cannot order copied series until a new manifest names them.
   if (facts.hasCopiedSeries) return true;
+  // A backup from before a promotion could be recovered as a standby, and at a revision that clients have long passed.
+  if (progress.newest?.isOfStandby === true && !facts.isStandby) return true;
   // The current identities (private keys) must be enough to restore the latest state.
   if (hasOtherRecipients(progress, facts.recipients, facts.recipientChanges)) return true;
   // Earlier releases do not count recipient changes, so the log after their backups may be encrypted to unknown keys.

@@ -110,6 +110,8 @@ const ProgressShape = Type.Object({
       recipients: optional(Type.Array(Type.String())),
       /** The schedule's `recipientChanges` when the backup started. Absent before release 0.4.0. */
       recipientChanges: optional(Type.Number()),
+      /** Set if the cluster was a standby when the backup started. */
+      isOfStandby: optional(Type.Boolean()),
     }),
   ),
   /** If the newest backup is encrypted: how many older ones of the series and its ancestors are not. */
