@@ -65,6 +65,8 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
 function endStandby({ standby, auth, migration, times, store }: Generation): void {
   if (standby.record === undefined) return;
   standby.update({ outdatedPasswords: removeOutdatedPasswords({ standby, auth }) });
+  // The promotion was that of another cluster, so `--standby-of` must not be ignored silently here.
+  if (standby.record.role === "promoted") standby.update({ role: "recovered", lastRevision: undefined });
   if (standby.active === undefined) return;
   // All founders must store the same record, so this uses the time of the last revision, and not their clocks.
   for (const _ of times.load(new RowSum()));

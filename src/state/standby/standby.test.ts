@@ -170,6 +170,7 @@ test("an outage is a delay only if the source was written, and a release leaves 
     100,
   ]);
   expect(put(cluster.recover().begin().state, "own")).toMatchObject({ kind: "put", revision: 101 });
+  expect(cluster.state.standby.record?.role).toBe("recovered");
 });
 
 test("a recovered standby follows again only until its first write", () => {
