@@ -2,7 +2,7 @@
 import { spanOf, written } from "../../base/text/format";
 import type { Stall, StallCause } from "../../member/stall-detector";
 import { isFreezeAlarm, unfreezeAdvice } from "../../base/domain/migration-freeze";
-import { type Deployment, freeSpaceAdvice } from "./advice";
+import { type Deployment, freeSpaceAdvice, settingName } from "./advice";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {
@@ -67,7 +67,7 @@ export function stallOf(members: readonly JudgedMember[]): Obstacle | undefined 
 }
 
 /** NOSPACE is raised for a full quota, for a full disk, or by a client. Each needs a different fix. */
-function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment): Obstacle {
+function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment, isStandby: boolean): Obstacle {
   const word = "Read-only";
   const full = alarmed.filter(({ isDiskFull }) => isDiskFull === true);
   if (full.length > 0) {
@@ -84,6 +84,15 @@ function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment): Obst
     ({ isDiskFull, databaseBytes = 0, quotaBytes = Infinity }) =>
       isDiskFull === undefined || databaseBytes >= quotaBytes / 2,
   );
+  if (mayBeFull && isStandby) {
+    const quota = settingName(deployment, "quota-backend-bytes");
+    return {
+      cause: "quota",
+      word,
+      sentence: "The database is full: the standby cannot store its source's writes.",
+      reasons: [`Raise ${quota}, or run keelson space compact now. The alarm then clears automatically.`],
+    };
+  }
   if (mayBeFull) {
     return {
       cause: "quota",
@@ -106,6 +115,7 @@ export function blockedWrites(
   alarms: readonly JudgedAlarm[],
   isMigrationTarget: boolean,
   deployment: Deployment,
+  isStandby: boolean,
 ): Obstacle | undefined {
   if (alarms.some(isFreezeAlarm)) return frozen;
   const raised = alarms.filter(({ type }) => type === "nospace");
@@ -114,6 +124,7 @@ export function blockedWrites(
     return noSpace(
       members.filter(({ id }) => raised.some(({ member }) => member === id)),
       deployment,
+      isStandby,
     );
   if (isMigrationTarget) return migrating;
   const voters = members.filter(({ learner }) => !learner);

@@ -81,6 +81,8 @@ interface Judged {
   readonly conditions?: readonly Condition[];
   readonly alarms: readonly JudgedAlarm[];
   readonly isMigrationTarget?: boolean;
+  /** Undefined unless the cluster is a standby. */
+  readonly standby?: object | undefined;
   /** Undefined outside managed mode. */
   readonly managed?: ManagedState | undefined;
   readonly deployment?: Deployment;
@@ -228,7 +230,7 @@ function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]):
 }
 
 /** What the verdicts below are derived from. */
-interface Cluster extends Required<Judged> {
+interface Cluster extends Required<Omit<Judged, "standby">>, Pick<Judged, "standby"> {
   readonly own: JudgedMember;
   readonly voters: readonly JudgedMember[];
   readonly silent: readonly JudgedMember[];
@@ -318,7 +320,13 @@ function* outages(cluster: Cluster): Generator<Verdict> {
   }
   if ([own, ...answering].every(({ leader }) => leader === undefined))
     yield verdict("no-quorum", "There is no leader; an election is in progress.", absences);
-  const blocked = blockedWrites(cluster.serving, cluster.alarms, cluster.isMigrationTarget, deployment);
+  const blocked = blockedWrites(
+    cluster.serving,
+    cluster.alarms,
+    cluster.isMigrationTarget,
+    deployment,
+    cluster.standby !== undefined,
+  );
   if (blocked !== undefined) yield obstructed("read-only", blocked, [...absences, ...cluster.notes]);
 }
 
