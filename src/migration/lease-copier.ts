@@ -2,13 +2,13 @@
 import { toBinaryString } from "../base/bytes";
 import type { LeaseId } from "../base/ids";
 import type { Changes } from "./follower";
-import { type LeaseTtls, ttlsOf } from "./source";
+import { ttlsOf } from "./source";
 import type { Store } from "./store";
 import type { Target } from "./target";
 
 export class LeaseCopier {
   /** The TTLs that were granted on the target. */
-  readonly #ttls: Map<LeaseId, bigint>;
+  readonly #ttls = new Map<LeaseId, bigint>();
   /**
    * Keys that were attached to a lease when its TTL was read, and have not changed since. A TTL changes only if the lease
    * is revoked and its id is granted again, and that would have deleted the key.
@@ -18,10 +18,7 @@ export class LeaseCopier {
   constructor(
     private readonly source: Store,
     private readonly target: Pick<Target, "grant" | "keepLeases">,
-    granted: LeaseTtls = new Map(),
-  ) {
-    this.#ttls = new Map(granted);
-  }
+  ) {}
 
   get size(): number {
     return this.#ttls.size;

@@ -1,10 +1,10 @@
 /** The two tasks of a standby that is following: applying the source's writes, and confirming how far it has them. */
 import type { Follower } from "../follower";
-import { LeaseCopier } from "../lease-copier";
 import { callTimeoutMs } from "../store";
 import type { CheckedWatch } from "./continuity";
 import { pause, type Session } from "./session";
 import { ownLeases } from "./host";
+import { StandbyLeases } from "./leases";
 
 /** Writes are collected for this long, so that many share one log entry and one fsync. */
 const batchIntervalMs = 50;
@@ -14,7 +14,7 @@ const confirmationIntervalMs = 1_000;
 export async function applyWrites(session: Session, { follower, received }: CheckedWatch): Promise<void> {
   const { host, source, target } = session;
   const { clock } = source;
-  const leases = new LeaseCopier(source, target, await ownLeases(host));
+  const leases = new StandbyLeases(source, target, await ownLeases(host));
   let leasesDueAtMs = -Infinity;
   for (let revisions = received; ; revisions = await follower.take(confirmationIntervalMs)) {
     const startedAtMs = clock.monotonicMs();
