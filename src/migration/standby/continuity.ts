@@ -1,6 +1,6 @@
 /** Checks that the source continues the standby's history, before a session changes any key. */
 import type { Revision } from "../../base/ids";
-import { isPartial } from "../../state/standby/record";
+import { isPartial, seenRevision } from "../../state/standby/record";
 import { type Changes, Follower } from "../follower";
 import { compactionAfter } from "../source";
 import { callTimeoutMs } from "../store";
@@ -36,9 +36,7 @@ export async function openCheckedWatch(session: Session, view: StandbyView): Pro
     if (more.length === 0) throw new Error("the source's watch has stalled");
     for (const changes of more) received.push(changes);
   }
-  for (const changes of received.splice(0, revision - after))
-    for (const change of changes.slice(0, checkedChangesPerRevision))
-      await requireSameChange(host, versionOfKeyValue(change));
+  for (const changes of received.splice(0, revision - after)) await requireSameRevision(host, changes);
   if ((await source.count(revision)) !== view.keys)
     throw new Diverged(`the source has a different number of keys at revision ${revision}`);
   if (revision - after < overlapRevisions.min) {
@@ -49,13 +47,22 @@ export async function openCheckedWatch(session: Session, view: StandbyView): Pro
   return { follower, received };
 }
 
-async function requireSameChange(host: StandbyHost, change: KeyVersion): Promise<void> {
-  const own = await host.version(change.key, change.mod);
-  const isSame =
-    change.version === 0
-      ? own === undefined && (await host.version(change.key, change.mod - 1)) !== undefined
-      : Bun.deepEquals(own, change);
-  if (!isSame) throw new Diverged(`revision ${change.mod} is a different write on the source`);
+/**
+ * A transaction can both put and delete a key, in either order. Only a key's last change shows its state after the
+ * revision, and only its first shows whether it existed before.
+ */
+export async function requireSameRevision(host: StandbyHost, changes: Changes): Promise<void> {
+  const checked = changes.slice(-checkedChangesPerRevision);
+  for (const change of checked) {
+    const isOfKey = ({ key }: Changes[number]) => Buffer.compare(key, change.key) === 0;
+    if (checked.findLast(isOfKey) !== change) continue;
+    const last = versionOfKeyValue(change);
+    const hasExisted = changes.find(isOfKey)!.version === 0n;
+    const isSame =
+      Bun.deepEquals(await host.version(last.key, last.mod), last.version === 0 ? undefined : last) &&
+      (!hasExisted || (await host.version(last.key, last.mod - 1)) !== undefined);
+    if (!isSame) throw new Diverged(`revision ${last.mod} is a different write on the source`);
+  }
 }
 
 /** Throws unless the standby's keys can be an earlier state of the snapshot. */
@@ -64,7 +71,7 @@ export async function checkSnapshot(
   snapshot: SourceSnapshot,
   { record, revision }: StandbyView,
 ): Promise<void> {
-  const survivors = survivorsIn(snapshot, revision);
+  const survivors = survivorsIn(snapshot, revision, seenRevision(record, revision));
   const differs = () =>
     new Diverged(`the source's keys at or below revision ${revision} differ from the standby's`);
   // Only a compaction can have removed the deletion of a key that the snapshot lacks.
@@ -87,9 +94,9 @@ function succeeds(theirs: KeyVersion, own: KeyVersion, revision: Revision): bool
 
 /**
  * The keys that existed at `revision`, as of the snapshot's oldest complete state that is not before `revision`.
- * Throws if the source was restored since.
+ * Throws if the source was restored after revision `seen`.
  */
-function survivorsIn(snapshot: SourceSnapshot, revision: Revision): Map<string, KeyVersion> {
+function survivorsIn(snapshot: SourceSnapshot, revision: Revision, seen: Revision): Map<string, KeyVersion> {
   const complete = Math.max(revision, snapshot.compactedRevision);
   const survivors = new Map<string, KeyVersion>();
   let newest = snapshot.compactedRevision;
@@ -105,7 +112,7 @@ function survivorsIn(snapshot: SourceSnapshot, revision: Revision): Map<string, 
     }
   }
   // A restore above the newest revision belongs to a history that a migration has since reset.
-  if (restored > revision && restored <= newest)
+  if (restored > seen && restored <= newest)
     throw new Diverged(`the source was restored at revision ${restored}`);
   // Behind a proxy, a lagging member may have sent the snapshot.
   if (newest < revision) throw new Error("the source's snapshot is older than the standby");

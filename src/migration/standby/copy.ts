@@ -8,9 +8,9 @@ import type { StandbyHost, StandbyView } from "./host";
 import { pause, type Session } from "./session";
 import { downloadSnapshot, snapshotWaitMs } from "./snapshot-pace";
 
+/** Call {@link awaitTurn} first. */
 export async function copySnapshot(session: Session, access: AccessCopier): Promise<void> {
   const { host, source, target } = session;
-  await awaitTurn(session);
   const view = await host.view();
   const accessVersion = await access.sourceVersion();
   const sourceRevision = await source.revision();
@@ -28,13 +28,14 @@ export async function copySnapshot(session: Session, access: AccessCopier): Prom
   if (target.revision >= sourceRevision) await host.confirmUntil(view.nowMs);
 }
 
-async function awaitTurn(session: Session): Promise<void> {
+export async function awaitTurn(session: Session, lastFailure: string | undefined): Promise<void> {
   const { host } = session;
   const { record, nowMs } = await host.view();
   const waitMs = snapshotWaitMs(record.keySnapshotsAtMs, nowMs);
   if (waitMs === 0) return;
   const text = `a snapshot of the source is required; to limit the load on the source, it is delayed until ${formatTime(nowMs + waitMs)}`;
-  await host.report({ kind: "starting", text });
+  const cause = lastFailure === undefined ? "" : `; the last attempt failed: ${lastFailure}`;
+  await host.report({ kind: "starting", text: text + cause });
   await pause(session, waitMs);
 }
 

@@ -3,7 +3,7 @@ import { fromBinaryString } from "../../base/bytes";
 import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { ClientOptions } from "../../client/grpc-client";
-import { isPartial, standbySourceId } from "../../state/standby/record";
+import { isPartial, seenRevision, standbySourceId } from "../../state/standby/record";
 import { FellBehind } from "../follower";
 import { type BatchLimits, type ImportStore, Importer } from "../importer";
 import { type MigrationPorts, sleep } from "../ports";
@@ -11,7 +11,7 @@ import { allKeys, ignoring } from "../store";
 import { AccessCopier } from "./access";
 import { KeyComparison } from "./compare";
 import { openCheckedWatch } from "./continuity";
-import { copySnapshot, displayOf } from "./copy";
+import { awaitTurn, copySnapshot, displayOf } from "./copy";
 import { applyWrites, confirmRegularly } from "./follow";
 import { ownKeys, ownLeases, type StandbyHost, type StandbyView } from "./host";
 import { Diverged, type Downloads, runTogether, type Session } from "./session";
@@ -46,6 +46,8 @@ export class StandbyEngine {
   #skippedAfter: Revision | undefined;
   /** The revision that the last snapshot has led to, until the standby has caught up from there. */
   #copiedTo: Revision | undefined;
+  /** Why the last copy failed. The status repeats this while the next one is delayed. */
+  #copyFailure: string | undefined;
 
   constructor(
     private readonly host: StandbyHost,
@@ -139,7 +141,7 @@ export class StandbyEngine {
 
   async #needsSnapshot(source: StandbySource, { record, revision, nowMs }: StandbyView): Promise<boolean> {
     const newest = (this.#sourceRevision = await source.revision());
-    const seen = isPartial(record, revision) ? record.gap!.untilRevision : revision;
+    const seen = seenRevision(record, revision);
     if (newest < seen) throw new Diverged(`the source's revision has gone back from ${seen} to ${newest}`);
     if (record.source === undefined || isPartial(record, revision) || this.#skippedAfter === revision)
       return true;
@@ -151,7 +153,12 @@ export class StandbyEngine {
   }
 
   async #copy(session: Session, access: AccessCopier): Promise<void> {
-    await copySnapshot(session, access);
+    await awaitTurn(session, this.#copyFailure);
+    this.#copyFailure = undefined;
+    await copySnapshot(session, access).catch((error: unknown) => {
+      this.#copyFailure = messageOf(error);
+      throw error;
+    });
     this.#copiedTo = session.target.revision;
   }
 

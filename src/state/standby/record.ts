@@ -71,7 +71,7 @@ const RecordShape = Type.Object({
   takeovers: optional(Type.Number()),
   /** The last revision that came from the source. Set when the cluster stops being a standby. */
   lastRevision: optional(Type.Number()),
-  /** The name of the snapshot that `migrate --release` has stored. */
+  /** The name of the snapshot that `migrate --release` has stored. Absent if there was no disk space for it. */
   releaseSnapshot: optional(Type.String()),
   /** Set if the release or the restore that has ended the standby found its passwords suspended. */
   outdatedPasswords: optional(OutdatedPasswordsShape),
@@ -89,6 +89,11 @@ export const standbyKind = declareValue({
 /** Whether the store's state at `revision` is an unfinished import, which never existed on the source. */
 export function isPartial({ gap }: StandbyRecord, revision: Revision): boolean {
   return gap !== undefined && revision > gap.fromRevision && revision < gap.untilRevision;
+}
+
+/** The revision that the source is known to have reached. A partial copy comes from a later state than its own revision. */
+export function seenRevision(record: StandbyRecord, revision: Revision): Revision {
+  return isPartial(record, revision) ? record.gap!.untilRevision : revision;
 }
 
 /** True for a standby whose keys must not be read, saved or promoted. */
