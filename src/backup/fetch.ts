@@ -17,22 +17,28 @@ import { BackupError } from "../destination/backup-error";
 import { buildDatabase, download, stepOf } from "./replay";
 import type { RestorePlan } from "./restore-plan";
 import { isDiskFull } from "./restore-space";
+import { discardStandbyHistory } from "./standby";
 import type { Store } from "../destination/store";
 import { EtcdDatabase } from "../storage/etcd-files/database";
 
 const pieceBytes = 1024 ** 2;
 const vacuumPages = 1_000;
 
+interface FetchOptions {
+  readonly recipients?: readonly string[];
+  readonly keepsStandbyHistory?: boolean;
+}
+
 /**
  * Writes the snapshot file to `path` atomically, encrypted if there are `recipients`. This blocks the thread for a long
- * time, so a server must use a Worker.
+ * time, so a server must use a Worker. Unless `keepsStandbyHistory`, a standby's state is compacted first.
  */
 export async function fetchSnapshot(
   store: Store,
   plan: RestorePlan,
   path: string,
   progress: ReportProgress,
-  recipients: readonly string[] = [],
+  { recipients = [], keepsStandbyHistory = true }: FetchOptions = {},
 ): Promise<Revision> {
   const folder = `${path}.fetching`;
   const snapshot = join(folder, "snapshot");
@@ -41,7 +47,9 @@ export async function fetchSnapshot(
   try {
     mkdirSync(folder, { mode: 0o700 });
     const { name, bytes } = plan.backup;
-    if (plan.segments.length === 0) {
+    let { standbyUntilMs } = plan.backup;
+    const compacts = () => !keepsStandbyHistory && standbyUntilMs !== undefined;
+    if (plan.segments.length === 0 && !compacts()) {
       await askAgain(store, `${name}.db`, () => download(store, plan.backup, snapshot, progress), { bytes });
       if (plan.backup.standbyUntilMs !== undefined) {
         using file = new EtcdDatabase(snapshot, store.localKeys);
@@ -51,8 +59,14 @@ export async function fetchSnapshot(
     } else {
       const step = (at: number) => stepOf(progress, bytes, at, 2);
       const state = join(folder, "state");
-      ({ revision } = await buildDatabase(store, plan, state, step(0)));
+      // The cluster may have become a standby, or have been promoted, after the backup.
+      const onReplayed = (untilMs: number | undefined) => {
+        standbyUntilMs = untilMs;
+        plan.onReplayed?.(untilMs);
+      };
+      ({ revision } = await buildDatabase(store, { ...plan, onReplayed }, state, step(0)));
       using database = openStateDatabase(state, store.localKeys);
+      if (compacts()) discardStandbyHistory(database);
       new SnapshotWriter(database).writeFile(snapshot, step(1), store.localKeys);
     }
     renameSync(recipients.length === 0 ? snapshot : await encryptFile(snapshot, store, recipients), path);

@@ -1,4 +1,5 @@
 /** The rules for restoring a standby's backups, whose states are older than their times. */
+import type { Database } from "bun:sqlite";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { Revision } from "../base/ids";
 import { formatTime } from "../base/text/time";
@@ -7,8 +8,10 @@ import type { Command } from "../proto/gen/keelson/command_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { parseRecord } from "../state/mvcc/record";
 import { arrivalToleranceMs, delayText } from "../state/standby/delays";
-import type { StateMachine } from "../state/state-machine";
+import { StateMachine } from "../state/state-machine";
 import { pointText, type RestorePlan } from "./restore-plan";
+
+const sweepRows = 10_000;
 
 /** Throws if the replayed state is not the one that the source had at the plan's point. */
 export function requireSourceState(
@@ -30,6 +33,15 @@ export function requireSourceState(
       "invalid",
       `${failure}: ${delayText(delay)}; specify a revision with --to-revision`,
     );
+}
+
+/** A standby retains far more history than its source, and etcd does not compress it, so it would exceed etcd's quota. */
+export function discardStandbyHistory(database: Database): void {
+  database.run("PRAGMA wal_autocheckpoint = 1000");
+  const state = StateMachine.open(database);
+  if (state.revision > Math.max(1, state.compactedRevision)) state.store.compact(state.revision);
+  for (; state.compactionPending; state.flush()) state.compactionStep(sweepRows);
+  state.close();
 }
 
 /** The time of a standby's backup, or of the end of its archive, does not tell how old the source's state in it is. */

@@ -202,7 +202,9 @@ async function fetchBackup(source: string, file: string, call: BackupCall): Prom
   );
   const { result, backup, warnings } = await withProgress(
     (report) =>
-      restoreWithFallback(store, plan, (tried) => fetchSnapshot(store, tried, file, report, recipients)),
+      restoreWithFallback(store, plan, (tried) =>
+        fetchSnapshot(store, tried, file, report, { recipients, keepsStandbyHistory: false }),
+      ),
     progressOf(flags),
   );
   printWithWarnings(call, {

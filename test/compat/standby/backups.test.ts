@@ -1,5 +1,6 @@
 /** The times in a standby's history and backups, and clusters that are recovered from those backups. */
 import { expect, test } from "bun:test";
+import { statSync } from "node:fs";
 import { join } from "node:path";
 import { arrivalToleranceMs } from "../../../src/state/standby/delays";
 import { backupStatus, setSchedule, untilArchived, untilBackedUp } from "../../tools/backups";
@@ -89,4 +90,28 @@ test("a cluster that is recovered from a standby's backups is writable, unless i
   expect(await outcomeOf(put(copy, "own"))).toContain("read-only standby");
   await expectInSync(recovered, copy, source);
   expect(proxy.snapshots).toBe(1);
+});
+
+test("a snapshot that is fetched from a standby's backups omits the history", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  const value = "v".repeat(100_000);
+  for (let round = 0; round < 20; round++) await put(source, "key", value);
+  const standby = await startStandby(stage, etcd.url);
+  await untilCaughtUp(standby);
+  const backups = scratchDir("backups");
+  await setSchedule(standby.url, { when: "daily", to: [backups], logInterval: "1s" });
+  await untilBackedUp(standby.url);
+  await put(source, "key", value);
+  await untilCaughtUp(standby);
+  await untilArchived(standby.url);
+  // The first is the backup itself, and the second needs the archived log.
+  for (const revision of [21, 22]) {
+    const file = join(scratchDir("fetched"), "db");
+    await keelson(stage, "snapshot", "fetch", backups, file, `--to-revision=${revision}`).output();
+    expect(statSync(file).size).toBeLessThan(3 * value.length);
+    const verified = await keelson(stage, "snapshot", "verify", file, "-w", "json").result();
+    expect(verified).toMatchObject({ revision });
+  }
 });
