@@ -98,14 +98,18 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
       display.say("storing a snapshot, because the promotion compacts the history");
       const standby = { action: Action.RELEASE, run: this.run };
       const found = await store.call("moveIn", { standby }, hashTimeoutMs);
-      const { releaseSnapshot, outdatedPasswords } = standbyRecordIn(found)!;
+      const { releaseSnapshot: snapshot, outdatedPasswords } = standbyRecordIn(found)!;
       if (outdatedPasswords) display.say(`warning: ${outdatedPasswordsWarning(outdatedPasswords)}`);
+      if (snapshot === undefined)
+        display.say(
+          "warning: there was not enough disk space for the snapshot, so none was stored. All keys are intact, but their earlier versions remain only in backups",
+        );
       return {
         revision: Number(found.revision),
         keys,
         sourceRevision: this.revision,
         completeUntil: new Date(confirmed!.untilMs).toISOString(),
-        snapshot: releaseSnapshot!,
+        snapshot,
       };
     } catch (error) {
       await this.resume();
@@ -124,5 +128,6 @@ export interface Promotion {
   /** The last revision that came from the source. */
   readonly sourceRevision: Revision;
   readonly completeUntil: string;
-  readonly snapshot: string;
+  /** Undefined if there was no disk space for it. */
+  readonly snapshot: string | undefined;
 }

@@ -47,7 +47,7 @@ export interface StandbyHost {
   step(request: RequestOf<"moveIn">): Promise<void>;
   save(findings: Findings, auth?: ImportedAuth): Promise<void>;
   confirmUntil(untilMs: number): Promise<void>;
-  /** Stores a snapshot of the standby on the leader, and returns its name. */
+  /** Stores a snapshot of the standby on the leader, and returns its name. Waits for disk space if necessary. */
   storeSnapshot(): Promise<string>;
   report(activity: Activity): Promise<void>;
 }

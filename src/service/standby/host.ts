@@ -2,7 +2,7 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { thisMember } from "../../api/caller";
 import { fromBinaryString } from "../../base/bytes";
-import { isRefusal, refuse, refuseApplied, StoreError } from "../../base/errors";
+import { GrpcCode, isRefusal, refuse, refuseApplied, StoreError } from "../../base/errors";
 import type { Revision, Term } from "../../base/ids";
 import type { RequestOf } from "../../client/grpc-client";
 import type { MemberWith } from "../../member/member";
@@ -17,6 +17,7 @@ import { type Findings, findingsCodec } from "../../state/standby/record";
 export type StandbyMember = MemberWith<"cluster" | "propose" | "requests" | "state" | "time">;
 
 const retryMs = 500;
+const snapshotRetryMs = 5_000;
 const pageKeysMax = 500;
 const pageBytesMax = 512 * 1024;
 const sliceLeases = 10_000;
@@ -25,6 +26,10 @@ export function standbyOperation(
   change: NonNullable<MessageInitShape<typeof StandbyChangeSchema>["change"]>,
 ): Command["operation"] {
   return { case: "standby", value: create(StandbyChangeSchema, { change }) };
+}
+
+export function lacksSpace(error: unknown): error is StoreError {
+  return error instanceof StoreError && error.code === GrpcCode.resourceExhausted;
 }
 
 interface HostParts {
@@ -112,8 +117,21 @@ export class LeaderHost implements StandbyHost {
     return this.#write(standbyOperation({ case: "confirmedUntilMs", value: BigInt(untilMs) }));
   }
 
-  storeSnapshot(): Promise<string> {
-    return this.parts.storeSnapshot();
+  /** Without this snapshot, no complete copy would remain if the source were lost during the import. */
+  async storeSnapshot(): Promise<string> {
+    const { member, signal } = this.parts;
+    for (; !signal.aborted; await member.pause(snapshotRetryMs)) {
+      try {
+        return await this.parts.storeSnapshot();
+      } catch (error) {
+        if (!lacksSpace(error)) throw error;
+        await this.report({
+          kind: "problem",
+          text: `it must store its own data before it closes a gap: ${error.message}; free disk space on the leader, or discard history with keelson space compact`,
+        });
+      }
+    }
+    throw refuse("stopped");
   }
 
   async report(activity: Activity): Promise<void> {

@@ -6,7 +6,7 @@ import { refuse } from "../../base/errors";
 import { standbyLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import { type StandbyRequest, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
-import { type StandbyMember, standbyOperation } from "./host";
+import { lacksSpace, type StandbyMember, standbyOperation } from "./host";
 
 export class StandbyTakeover {
   constructor(
@@ -42,7 +42,11 @@ export class StandbyTakeover {
     if (isReleased()) return;
     const { takeover, confirmed } = state.standby.active ?? {};
     if (takeover?.run !== run || confirmed === undefined) throw refuse("moveOutOfStep");
-    const snapshot = await this.storeSnapshot();
+    // The snapshot only preserves the history. That is no reason to stay read-only when the source is lost.
+    const snapshot = await this.storeSnapshot().catch((error: unknown) => {
+      if (!lacksSpace(error)) throw error;
+      return "";
+    });
     const seen = Math.max(state.revision, state.standby.record!.divergedSourceRevision ?? 0);
     const revision = revisionAbove(
       [{ revision: seen, atMs: confirmed.untilMs }],

@@ -119,7 +119,7 @@ function release(
   const fromRevision = BigInt(store.revision);
   if (revision <= fromRevision) return "badMove";
   standby.update({
-    releaseSnapshot: snapshot,
+    releaseSnapshot: snapshot || undefined,
     outdatedPasswords: removeOutdatedPasswords({ standby, auth }),
   });
   standby.end("promoted", nowMs);

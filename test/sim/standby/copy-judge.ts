@@ -17,6 +17,8 @@ const everything = create(RangeRequestSchema, allKeys);
 export class CopyJudge {
   /** The revision of each snapshot that the standby has stored of itself. */
   readonly #snapshots = new Map<string | undefined, Revision>();
+  /** The revisions at which a snapshot has failed for lack of space. */
+  readonly #withoutSpace = new Set<Revision>();
   /** The store after the previous entry. */
   #before = { revision: 1, compacted: -1 };
   /** The last revision at which the standby had a complete copy. */
@@ -63,8 +65,14 @@ export class CopyJudge {
     if (standby.isActive && !standby.lacksCopy) this.#complete = model.revision;
   }
 
+  lackedSpace(revision: Revision): void {
+    this.#withoutSpace.add(revision);
+  }
+
   checkRelease({ standby, revision, compactedRevision }: StateMachine): void {
-    this.#requireSnapshot(standby.record!.releaseSnapshot, "the release");
+    const { releaseSnapshot } = standby.record!;
+    if (releaseSnapshot !== undefined || !this.#withoutSpace.has(this.#complete))
+      this.#requireSnapshot(releaseSnapshot, "the release");
     claim(
       revision > this.source.original.model.revision && compactedRevision === revision,
       `standby: after the release at revision ${revision}, clients of the source need not list again`,

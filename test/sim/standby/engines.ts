@@ -69,7 +69,10 @@ export class Engines {
     const { revision, standby } = state;
     if (standby.lacksCopy) throw refuse("standbyCopying");
     await sleep(clock, rng.below(300));
-    if (hasFaults() && rng.below(10) === 0) throw refuse("noSpace");
+    if (hasFaults() && rng.below(10) === 0) {
+      this.judges.copy.lackedSpace(revision);
+      throw refuse("noSpace");
+    }
     return this.judges.copy.stored(revision);
   }
 
