@@ -108,7 +108,7 @@ export async function planWrites(
         skipped++;
         continue;
       }
-      if (kind === "changed" && dropsLease(kv, wanted)) detached++;
+      detached += Number(dropsLease(kv, wanted));
     }
     bytes += key.length + (value?.length ?? 0);
     if (bytes > planBytesMax) {
@@ -145,8 +145,8 @@ export async function planWrites(
   };
 }
 
-function dropsLease(current: { readonly lease: bigint } | undefined, { lease = 0n }: Wanted): boolean {
-  return (current?.lease ?? 0n) !== 0n && lease === 0n;
+function dropsLease(current: { readonly lease: bigint } | undefined, { value, lease = 0n }: Wanted): boolean {
+  return value !== undefined && (current?.lease ?? 0n) !== 0n && lease === 0n;
 }
 
 /** What a preview says about effects that its list of keys does not show. */
