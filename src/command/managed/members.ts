@@ -147,7 +147,7 @@ function planText(
         ? `add ${add}`
         : `replace ${remove} with ${add}`;
   return [
-    `${dryRun ? "Would" : "Will"} ${what}. Afterward: ${plural(voters, "voting member")}, quorum ${quorum}.`,
+    `${dryRun ? "Would" : "Accepted. The cluster will"} ${what}. Afterward: ${plural(voters, "voting member")}, quorum ${quorum}.`,
     ...(down.length > 0 ? [`Unreachable: ${down.join(", ")}.`] : []),
     ...(paused ? ["Managed mode is paused."] : []),
   ].join(" ");

@@ -198,11 +198,8 @@ function Alarms({ view, request }: { readonly view: ClusterView; readonly reques
               compaction would reclaim. <a href="/ui/help/space#nospace">Learn more</a>
             </p>
             <Commands
-              title="Reclaim space"
-              of={[
-                keelson(connection, "space compact now --yes"),
-                ctlCommand(connection, "defrag --cluster"),
-              ]}
+              title="Find unused keys, and compact after you have deleted them"
+              of={[keelson(connection, "space"), keelson(connection, "space compact now")]}
             />
           </NoticeBox>
         ) : (

@@ -77,7 +77,7 @@ export function settingSteps(
   }
   if (deployment !== "helm")
     return [
-      `Restart all members ${value === undefined ? `without --${flag}` : `with \`--${flag}=${shellQuoted(value)}\``}.`,
+      `Restart all members, including empty ones, ${value === undefined ? `without --${flag}` : `with \`--${flag}=${shellQuoted(value)}\``}.`,
     ];
   return [
     flag === "force-new-cluster-on"

@@ -51,7 +51,7 @@ export function lostQuorumRemedies(
   const safe = idle.length === 0 ? [] : [`${idleText(idle)}.`];
   if (down.length > 0 && isMajority(voters - idle.length, voters))
     safe.unshift(
-      `${startAdvice(deployment, down)}, or fix the network if they are running; writes then resume.`,
+      `${startAdvice(deployment, down)}, or fix the network if they are running; writes then resume if they still have their data.`,
     );
   // Forcing this member would revive a cluster that has been replaced.
   const other = waiting.find(({ reason }) => reason === "other-cluster");
