@@ -40,7 +40,7 @@ export async function restoreWithFallback<Result>(
       const result = await restore({
         ...tried,
         onReplayed: (untilMs) => void (standbyUntilMs = untilMs),
-        onOutdatedPasswords: (outdated) => void (ofPasswords = [outdatedPasswordsWarning(outdated)]),
+        onOutdatedPasswords: () => void (ofPasswords = [outdatedPasswordsWarning]),
       });
       const used = `used backup ${tried.backup.name} and the archived log instead`;
       const bypassed = [...(plan.skipped ?? []), ...damage].map((problem) => `${problem}; ${used}`);

@@ -53,8 +53,7 @@ export async function fetchSnapshot(
       await askAgain(store, `${name}.db`, () => download(store, plan.backup, snapshot, progress), { bytes });
       if (plan.backup.standbyUntilMs !== undefined) {
         using file = new EtcdDatabase(snapshot, store.localKeys);
-        const outdated = file.outdatedPasswords();
-        if (outdated !== undefined) plan.onOutdatedPasswords?.(outdated);
+        if (file.hasOutdatedPasswords()) plan.onOutdatedPasswords?.();
       }
     } else {
       const step = (at: number) => stepOf(progress, bytes, at, 2);

@@ -22,7 +22,7 @@ import type { RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
 import type { Store } from "../destination/store";
 import { requireSourceState } from "./standby";
-import { outdatedPasswordsOf } from "../state/standby/outdated-passwords";
+import { suspendsPasswords } from "../state/standby/outdated-passwords";
 
 export interface Reached {
   readonly revision: number;
@@ -123,8 +123,7 @@ export async function replayOnto(
   if (plan.segments.length > 0) await new LogReplay(state, store, plan, observe, repeats).run(progress);
   requireSourceState(state, plan, store.destination);
   plan.onReplayed?.(state.standby.active?.confirmed?.untilMs);
-  const outdated = outdatedPasswordsOf(state.standby.record, state.auth.contents().users);
-  if (outdated !== undefined) plan.onOutdatedPasswords?.(outdated);
+  if (suspendsPasswords(state.standby.record)) plan.onOutdatedPasswords?.();
   const { revision = state.revision } = plan.point;
   if (state.revision === revision) return state;
   const reason =

@@ -7,7 +7,6 @@ import type { Contents, ManifestProblem } from "./catalog";
 import type { Backup } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { pathOf, type Segment } from "./segment";
-import type { OutdatedPasswords } from "../state/standby/record";
 
 /** What to restore. Set at most one of `name`, `revision` and `timeMs`. The default is the newest restorable state. */
 export interface RestorePoint {
@@ -32,7 +31,7 @@ export interface RestorePlan {
   /** Called after the replay. For a standby's state, it gets the time up to which that has all writes of the source. */
   readonly onReplayed?: (standbyUntilMs: number | undefined) => void;
   /** Called if the restored state is that of a standby whose passwords were suspended. */
-  readonly onOutdatedPasswords?: (outdated: OutdatedPasswords) => void;
+  readonly onOutdatedPasswords?: () => void;
 }
 
 /** A stretch of history without a gap. Every revision and point in time in it can be restored. */

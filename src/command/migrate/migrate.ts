@@ -361,9 +361,16 @@ async function release(call: MigrateCall): Promise<void> {
   );
   const released = await releaseTarget(store, displayOf(call));
   printFacts(flags, { ...released });
+  if (!("snapshot" in released))
+    return say(
+      "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
+    );
+  // A disk that had no space for the snapshot may have none for writes either.
+  const outcome =
+    released.snapshot === undefined
+      ? "the cluster is promoted, but its disk is almost full. Free up space, and check with keelson status that it accepts writes"
+      : "the cluster now accepts writes";
   say(
-    "snapshot" in released
-      ? "the cluster now accepts writes. Point the clients at it; those whose certificates were revoked on the source need new ones here too"
-      : "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
+    `${outcome}. Point the clients at it; those whose certificates were revoked on the source need new ones here too`,
   );
 }

@@ -92,14 +92,12 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
       display.say(
         `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source, and later changes of users, are missing`,
       );
-      if (hasOutdatedPasswords(access))
-        display.say("removing the suspended passwords of users without the root role");
+      if (hasOutdatedPasswords(access)) display.say(`warning: ${outdatedPasswordsWarning}`);
       display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
       const standby = { action: Action.RELEASE, run: this.run };
       const found = await store.call("moveIn", { standby }, hashTimeoutMs);
-      const { releaseSnapshot: snapshot, outdatedPasswords } = standbyRecordIn(found)!;
-      if (outdatedPasswords) display.say(`warning: ${outdatedPasswordsWarning(outdatedPasswords)}`);
+      const snapshot = standbyRecordIn(found)!.releaseSnapshot;
       if (snapshot === undefined)
         display.say(
           "warning: there was not enough disk space for the snapshot, so none was stored. All keys are intact, but their earlier versions remain only in backups",

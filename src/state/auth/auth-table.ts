@@ -206,11 +206,6 @@ export class AuthTable {
     for (const name of names) this.#passwordRevisions.set(name, this.revision);
   }
 
-  /** These users get an empty hash, which matches no password. Their logins must have ended already. */
-  removePasswords(names: readonly string[]): void {
-    for (const name of names) this.#storeUser({ ...this.#users.get(name)!, password: new Uint8Array(0) });
-  }
-
   #saveIssuers(issuers: readonly Issuer[]): void {
     this.issuers = issuers;
     this.issuersRevision = this.revision;

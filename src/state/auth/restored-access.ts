@@ -98,7 +98,7 @@ function linesOf(lists: Record<string, readonly string[]>): string[] {
   );
 }
 
-export function listText(list: readonly string[]): string {
+function listText(list: readonly string[]): string {
   const more = list.length > shownMax ? ` and ${countOf(list.length - shownMax)} more` : "";
   return list.slice(0, shownMax).join(", ") + more;
 }

@@ -21,6 +21,7 @@ import { Resealing } from "./resealing";
 import { SettingsTable, type StoredValue } from "./settings-table";
 import { type Lineage, lineageKind } from "../lineage";
 import { Migration } from "../migration";
+import { standbyKind, type StandbyRecord } from "../standby/record";
 import { Standby } from "../standby/standby";
 import { bumpsKind } from "../mvcc/bumps";
 import { replayIndex } from "../saved-index/replay";
@@ -36,13 +37,22 @@ import { Writers } from "../history/writers";
 /** Log time is set back if an entry's proposal time is at least this far behind it. See `proposedAt`. */
 const steppedBackMs = 2 * 3_600_000;
 
-/** Reads the users, roles and issuers of a database, without its keys. */
-export function readAuth(database: Database): AuthTable {
+function readSettings(database: Database): SettingsTable {
   const settings = new SettingsTable(new Journal(database), storedKinds);
   settings.load(new RowSum());
-  const auth = new AuthTable(settings);
+  return settings;
+}
+
+/** Reads the users, roles and issuers of a database, without its keys. */
+export function readAuth(database: Database): AuthTable {
+  const auth = new AuthTable(readSettings(database));
   auth.load();
   return auth;
+}
+
+/** Undefined if the database has never been that of a standby. */
+export function readStandby(database: Database): StandbyRecord | undefined {
+  return readSettings(database).value(standbyKind).get();
 }
 
 export class Generation {

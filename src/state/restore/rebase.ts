@@ -9,7 +9,7 @@ import { rowsOfKinds } from "../database/kinds";
 import { ancestorsMax, type Lineage, mergeAncestors } from "../lineage";
 import { storedKinds } from "../stored-kinds";
 import { removeRows } from "./rows";
-import { removeOutdatedPasswords } from "../standby/outdated-passwords";
+import { suspendsPasswords } from "../standby/outdated-passwords";
 
 interface RebaseOptions {
   /** The membership changes that add the founding members of the new cluster. */
@@ -62,9 +62,9 @@ export function rebaseState(database: Database, options: RebaseOptions): Revisio
 }
 
 /** A cluster that is restored from a standby is writable. */
-function endStandby({ standby, auth, migration, times, store }: Generation): void {
+function endStandby({ standby, migration, times, store }: Generation): void {
   if (standby.record === undefined) return;
-  standby.update({ outdatedPasswords: removeOutdatedPasswords({ standby, auth }) });
+  standby.update({ outdatedPasswords: suspendsPasswords(standby.record) || undefined });
   // The promotion was that of another cluster, so `--standby-of` must not be ignored silently here.
   if (standby.record.role === "promoted") standby.update({ role: "recovered", lastRevision: undefined });
   if (standby.active === undefined) return;

@@ -14,7 +14,6 @@ import type { ApplyResult } from "../results";
 import { appliedFilesKind, baselineKind, grantedAccessKind } from "../setup";
 import { findingsCodec, type StandbyRecord, standbySourceId } from "./record";
 import { mayBecomeStandby } from "./rules";
-import { removeOutdatedPasswords } from "./outdated-passwords";
 
 interface StandbyContext extends MigrationContext {
   readonly leases: { readonly size: number };
@@ -112,17 +111,14 @@ function takeOver(
 
 /** Promotes the standby without its source. Clients may have seen later revisions there, so they must read again. */
 function release(
-  { standby, auth, migration, store, times }: StandbyContext,
+  { standby, migration, store, times }: StandbyContext,
   { revision, snapshot }: StandbyChange_Release,
   nowMs: number,
 ): Outcome {
   const fromRevision = BigInt(store.revision);
   if (revision <= fromRevision) return "badMove";
-  standby.update({
-    releaseSnapshot: snapshot || undefined,
-    outdatedPasswords: removeOutdatedPasswords({ standby, auth }),
-  });
   standby.end("promoted", nowMs);
+  standby.update({ releaseSnapshot: snapshot || undefined });
   migration.skipStep();
   migration.source.remove();
   store.publishAdopted(Number(revision));

@@ -23,13 +23,6 @@ const AccessShape = Type.Object({
 });
 export type SourceAccess = JsonOf<typeof AccessShape>;
 
-/** The users whose passwords may have been replaced on the source. See `outdated-passwords.ts`. */
-const OutdatedPasswordsShape = Type.Object({
-  removed: Type.Array(Type.String()),
-  kept: Type.Array(Type.String()),
-});
-export type OutdatedPasswords = JsonOf<typeof OutdatedPasswordsShape>;
-
 /** The fields that the leader's engine sets directly. All times are log time. */
 const findings = {
   /** The source's cluster id, in hex. Set when the first copy starts. */
@@ -73,8 +66,8 @@ const RecordShape = Type.Object({
   lastRevision: optional(Type.Number()),
   /** The name of the snapshot that `migrate --release` has stored. Absent if there was no disk space for it. */
   releaseSnapshot: optional(Type.String()),
-  /** Set if the release or the restore that has ended the standby found its passwords suspended. */
-  outdatedPasswords: optional(OutdatedPasswordsShape),
+  /** True if the restore that has ended the standby found its passwords suspended. */
+  outdatedPasswords: optional(Type.Boolean()),
 });
 export type StandbyRecord = JsonOf<typeof RecordShape>;
 

@@ -9,11 +9,12 @@ import { rebaseState } from "../restore/rebase";
 import { StateMachine } from "../state-machine";
 import { apply, bytes, compact, type Operation, put, reopened } from "../test-support";
 import { type Delay, withDelay } from "./delays";
+import { readStandby } from "../database/generation";
+import { outdatedPasswordsWarning, suspendsPasswords } from "./outdated-passwords";
 import { type Findings, standbySourceId } from "./record";
 import { join } from "node:path";
 import { scratchDir } from "../../../test/tools/server";
 import { nameOf } from "../../migration/etcd-users";
-import { EtcdDatabase } from "../../storage/etcd-files/database";
 import { SnapshotWriter } from "../../storage/etcd-files/snapshot-writer";
 import { snapshotToDatabase } from "../../storage/snapshot-file";
 import type { AuthContents } from "../auth/auth-table";
@@ -232,46 +233,26 @@ function snapshotOf({ state }: Cluster): string {
   return path;
 }
 
-test.each<[string, (cluster: Cluster) => AuthContents]>([
-  [
-    "a release",
-    (cluster) => {
-      cluster.change({ case: "takeOver", value: { run: "a" } });
-      cluster.change({ case: "release", value: { run: "a", revision: 100n } });
-      return cluster.state.auth.contents();
-    },
-  ],
-  ["an offline restore", (cluster) => cluster.recover().state.auth.contents()],
-  [
-    "a snapshot for etcd",
-    (cluster) => {
-      using file = new EtcdDatabase(snapshotOf(cluster));
-      return file.auth();
-    },
-  ],
-])("%s removes suspended passwords, except those of administrators", (_what, leave) => {
-  expect(withPassword(leave(withUsers("1")))).toEqual(["own", "root"]);
-  expect(withPassword(leave(withUsers("2")))).toEqual(["app", "own", "root"]);
-});
-
-test("a snapshot names the suspended passwords, and reproduces the standby's users for a replay", () => {
-  const path = snapshotOf(withUsers("1"));
-  const { warning } = snapshotToDatabase(path, `${path}.state`, () => {});
-  expect(warning).toMatch(/set new passwords for "app",.*change the passwords of "root",/);
-  using database = openStateDatabase(`${path}.state`);
-  const { auth, standby } = StateMachine.open(database);
-  expect([withPassword(auth.contents()), standby.isPasswordSuspended("app")]).toEqual([
-    ["app", "own", "root"],
-    true,
-  ]);
-});
-
-test("on a standby that has stopped, setting a password ends its suspension", () => {
+test("a release keeps suspended passwords, so that a failover locks nobody out", () => {
   const cluster = withUsers("1");
-  cluster.save({ divergence: "the source was restored" });
-  cluster.send({ case: "auth", value: { change: { case: "userChangePassword", value: { name: "app" } } } });
-  expect(["app", "root"].map((name) => cluster.state.standby.isPasswordSuspended(name))).toEqual([
-    false,
-    true,
-  ]);
+  expect(cluster.state.standby.isPasswordSuspended("app")).toBe(true);
+  cluster.change({ case: "takeOver", value: { run: "a" } });
+  cluster.change({ case: "release", value: { run: "a", revision: 100n } });
+  expect(withPassword(cluster.state.auth.contents())).toEqual(["app", "own", "root"]);
+  expect(cluster.state.standby.isPasswordSuspended("app")).toBe(false);
 });
+
+test.each([
+  ["1", true],
+  ["2", false],
+])(
+  "with the passwords of version %s, a snapshot and a restore report them as outdated: %p",
+  (version, isOutdated) => {
+    const path = snapshotOf(withUsers(version));
+    const { warning } = snapshotToDatabase(path, `${path}.state`, () => {});
+    expect(warning).toBe(isOutdated ? outdatedPasswordsWarning : undefined);
+    using database = openStateDatabase(`${path}.state`);
+    expect(suspendsPasswords(readStandby(database))).toBe(isOutdated);
+    expect(withUsers(version).recover().state.standby.record?.outdatedPasswords ?? false).toBe(isOutdated);
+  },
+);

@@ -12,7 +12,7 @@ import { parseRecord, RecordFields } from "../../state/mvcc/record";
 import { BadSnapshot } from "../bad-snapshot";
 import { type BoltFile, BoltReader } from "./bolt-reader";
 import { authKeys, buckets, metaKeys, revisionKeyBytes, tombstoneMark } from "./buckets";
-import { type OwnFacts, ownFacts, savedGenerations, savedRestoreRevision } from "./own-bucket";
+import { ownFacts, savedGenerations, savedRestoreRevision } from "./own-bucket";
 import type { DataKeys } from "../../base/crypto/data-keys";
 
 const newestMinorVersion = 7;
@@ -133,9 +133,9 @@ export class EtcdDatabase {
     };
   }
 
-  /** Undefined once etcd or etcdutl has written to the file, because the passwords may have been set since. */
-  outdatedPasswords(): OwnFacts["outdatedPasswords"] {
-    return this.appliedIndex === 0 ? ownFacts(this.bolt, 0)?.outdatedPasswords : undefined;
+  /** False once etcd or etcdutl has written to the file, because the passwords may have been set since. */
+  hasOutdatedPasswords(): boolean {
+    return this.appliedIndex === 0 && ownFacts(this.bolt, 0)?.hasOutdatedPasswords === true;
   }
 
   generations(): ReadonlyMap<string, number> {

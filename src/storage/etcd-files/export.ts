@@ -4,7 +4,7 @@ import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { assert } from "../../base/assert";
 import { emptyBytes } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
-import { RoleSchema, type User, UserSchema } from "../../proto/gen/etcd/auth_pb";
+import { RoleSchema, UserSchema } from "../../proto/gen/etcd/auth_pb";
 import { type AlarmMember, AlarmMemberSchema, MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rowChecksum } from "../../base/row-sum";
 import { authStateKind, initialAuthState, roleKind, userKind } from "../../state/auth/auth-table";
@@ -18,14 +18,14 @@ import { encodeInt64 } from "../../proto/wire";
 import { Journal } from "../../state/database/position";
 import type { StoredHashes } from "../../state/database/stored-hashes";
 import { refuse } from "../../base/errors";
-import { lacksCopy, standbyKind, type StandbyRecord } from "../../state/standby/record";
+import { suspendsPasswords } from "../../state/standby/outdated-passwords";
+import { lacksCopy, standbyKind } from "../../state/standby/record";
 import { storedKinds } from "../../state/stored-kinds";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
 import { authKeys, buckets, metaKeys } from "./buckets";
 import { exportedHashes } from "./exported-hashes";
 import { KeyBucket, revisionKey } from "./key-bucket";
 import { ownBucket, type OwnFacts } from "./own-bucket";
-import { outdatedPasswordsOf } from "../../state/standby/outdated-passwords";
 
 /**
  * All tables except `revisions` and `position`. The tables `members` and `alarms` are not exported, but are needed to
@@ -76,8 +76,7 @@ export function planExport(
   const authState = exported.takeValue(authStateKind) ?? initialAuthState;
   const isStandby = standby?.role === "standby";
   const hasOwnAuth = authState.enabled && isStandby && standby.access?.isEnabled === false;
-  const { users, outdatedPasswords } = withoutOutdatedPasswords(standby, exported.takeEntries(userKind));
-  const auth = authBuckets({ ...authState, enabled: authState.enabled && !hasOwnAuth }, users, exported);
+  const auth = authBuckets({ ...authState, enabled: authState.enabled && !hasOwnAuth }, exported);
   let missingMarks = sums[otherTables.indexOf("time_marks")]![0];
   const parts = planBoltFile([
     keys,
@@ -90,7 +89,7 @@ export function planExport(
       facts: {
         ...facts,
         ...(hasOwnAuth && { hasOwnAuth }),
-        ...(outdatedPasswords && { outdatedPasswords }),
+        ...(suspendsPasswords(standby) && { hasOutdatedPasswords: true }),
         versions: sums.reduce((left, table) => left - table[0], rows.count),
       },
       isStandby,
@@ -155,12 +154,12 @@ class ExportedSettings {
     return text === undefined ? undefined : decodeStored(codec, name, text);
   }
 
-  takeEntries<Value>(kind: KeyedKind<string, Value>): [key: string, value: Value][] {
+  takeEntries<Value>(kind: KeyedKind<string, Value>, encode: (value: Value) => Uint8Array): Entry[] {
     return [...this.#untranslated]
       .filter(([name]) => owns(kind, name))
       .map(([name, text]) => {
         this.#untranslated.delete(name);
-        return [keyOf(kind, name), decodeStored(kind.codec, name, text)];
+        return [Buffer.from(keyOf(kind, name)), encode(decodeStored(kind.codec, name, text))];
       });
   }
 
@@ -200,25 +199,8 @@ function leaseEntry([id, granted, remaining, checksum]: LeaseRow): Entry {
   return [id, Uint8Array.from(fields.flatMap((value, at) => [(at + 1) << 3, ...encodeInt64(BigInt(value))]))];
 }
 
-/** etcd cannot suspend a password, so it does not get those that a promotion would remove. */
-function withoutOutdatedPasswords(
-  standby: StandbyRecord | undefined,
-  stored: readonly [name: string, user: User][],
-): Pick<OwnFacts, "outdatedPasswords"> & { readonly users: ReadonlyMap<string, User> } {
-  const users = new Map(stored);
-  const outdated = outdatedPasswordsOf(standby, [...users.values()]);
-  if (outdated === undefined) return { users };
-  const hashes = outdated.removed.map((name) => users.get(name)!.password.toBase64());
-  for (const name of outdated.removed) users.set(name, { ...users.get(name)!, password: emptyBytes });
-  return { users, outdatedPasswords: { ...outdated, hashes } };
-}
-
 /** Translates users, roles and the auth state into etcd's buckets. */
-function authBuckets(
-  state: typeof initialAuthState,
-  users: ReadonlyMap<string, User>,
-  settings: ExportedSettings,
-): BucketSource[] {
+function authBuckets(state: typeof initialAuthState, settings: ExportedSettings): BucketSource[] {
   const revision = Buffer.alloc(8);
   revision.writeBigUInt64BE(state.revision);
   return [
@@ -228,13 +210,11 @@ function authBuckets(
     ]),
     bucketOf(
       buckets.users,
-      Array.from(users, ([name, user]): Entry => [Buffer.from(name), toBinary(UserSchema, user)]),
+      settings.takeEntries(userKind, (user) => toBinary(UserSchema, user)),
     ),
     bucketOf(
       buckets.roles,
-      settings
-        .takeEntries(roleKind)
-        .map(([name, role]): Entry => [Buffer.from(name), toBinary(RoleSchema, role)]),
+      settings.takeEntries(roleKind, (role) => toBinary(RoleSchema, role)),
     ),
   ];
 }

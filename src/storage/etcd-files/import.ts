@@ -4,10 +4,9 @@ import { compressedDataLevel, guardedFormat } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
 import { Generation } from "../../state/database/generation";
 import { parseRecord } from "../../state/mvcc/record";
+import { warningOf } from "../../state/standby/outdated-passwords";
 import type { EtcdDatabase, EtcdRow } from "./database";
 import { ownFacts, restoreOwnBucket, savedFeatureLevel } from "./own-bucket";
-import { warningOf } from "../../state/standby/outdated-passwords";
-import type { AuthContents } from "../../state/auth/auth-table";
 
 export type Progress = (doneBytes: number, totalBytes: number) => void;
 
@@ -69,7 +68,7 @@ export function describeEtcdDatabase(
     roles: roles.length,
     authEnabled: enabled,
     alarms: source.alarms().length,
-    ...warningOf(source.outdatedPasswords()),
+    ...warningOf(source.hasOutdatedPasswords()),
   };
 }
 
@@ -114,29 +113,16 @@ export function importEtcdDatabase(
     leases.grant(id, Math.max(1, Number(ttlSeconds)));
     if (remainingTtlSeconds > 0n) leases.checkpoint(leases.get(id)!, Number(remainingTtlSeconds));
   }
-  const own = ownFacts(source.bolt, written);
-  const ownState = withOwnBucket ? own : undefined;
-  auth.replace(ownState === undefined ? source.auth() : authWithOutdatedPasswords(source));
+  auth.replace(source.auth());
   position.revision = contents.revision;
   position.compactedRevision = contents.compactedRevision;
   // If etcd had not finished its last physical compaction, this makes Keelson finish it.
   position.sweptRevision = source.sweptRevision;
-  if (ownState !== undefined) restoreOwnBucket(source.bolt, ownState, journal, state.settings);
+  const own = ownFacts(source.bolt, written);
+  if (own !== undefined && withOwnBucket) restoreOwnBucket(source.bolt, own, journal, state.settings);
   position.appliedIndex = contents.appliedIndex;
   journal.commit();
   return contents;
-}
-
-/** Only for a state that also gets the standby's record, which keeps these passwords suspended. */
-function authWithOutdatedPasswords(source: EtcdDatabase): AuthContents {
-  const auth = source.auth();
-  const { removed = [], hashes = [] } = source.outdatedPasswords() ?? {};
-  const byName = new Map(hashes.map((hash, at) => [removed[at], Uint8Array.fromBase64(hash)]));
-  const users = auth.users.map((user) => ({
-    ...user,
-    password: byName.get(Buffer.from(user.name).toString()) ?? user.password,
-  }));
-  return { ...auth, users };
 }
 
 /**

@@ -25,7 +25,6 @@ import { storedKinds } from "../../state/stored-kinds";
 import { BadSnapshot } from "../bad-snapshot";
 import type { BoltReader } from "./bolt-reader";
 import { bucketOf, type BucketSource, type Entry } from "./bolt-writer";
-import type { OutdatedPasswords } from "../../state/standby/record";
 
 const bucketName = "keelson";
 const factsKey = Buffer.from("facts");
@@ -59,11 +58,8 @@ export interface OwnFacts {
    * source's setting, so that an etcd restored from the file accepts its clients. Keelson enables it again.
    */
   readonly hasOwnAuth?: true;
-  /**
-   * The file is from a standby whose passwords were suspended. etcd's bucket lacks the `removed` ones. `hashes` has them
-   * in the same order, in base64, because a backup must reproduce the standby's exact state until the restore ends it.
-   */
-  readonly outdatedPasswords?: OutdatedPasswords & { readonly hashes: readonly string[] };
+  /** The file is from a standby whose passwords were suspended. */
+  readonly hasOutdatedPasswords?: true;
 }
 
 interface OwnContent {

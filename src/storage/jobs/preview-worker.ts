@@ -5,7 +5,8 @@ import { dirname } from "node:path";
 import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
 import { type RestoredAccess, restoredAccess } from "../../state/auth/restored-access";
-import { Generation, readAuth } from "../../state/database/generation";
+import { readAuth, readStandby } from "../../state/database/generation";
+import { outdatedPasswordsWarning, suspendsPasswords } from "../../state/standby/outdated-passwords";
 import { Journal } from "../../state/database/position";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { keysOf, neededKeysOf, withKeys } from "../../state/database/sealer";
@@ -18,9 +19,6 @@ import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
 import { endIfUnwanted } from "./pace";
 import { refuseWithoutSpace } from "./free-space";
-import { outdatedPasswordsWarning, removeOutdatedPasswords } from "../../state/standby/outdated-passwords";
-import { type OutdatedPasswords, standbyKind } from "../../state/standby/record";
-import { rowsOfKinds } from "../../state/database/kinds";
 
 /** The jobs of this Worker. The first is "open", "adopt" or "create", the last "close". */
 export type PreviewJob =
@@ -69,7 +67,6 @@ let unwanted: Int32Array;
 let snapshot: Database | undefined;
 let comparison: Comparison | undefined;
 let appending: { readonly journal: Journal; readonly rows: RevisionRows } | undefined;
-let outdatedPasswords: OutdatedPasswords | undefined;
 const step = () => endIfUnwanted(unwanted);
 
 function open(job: PreviewJob & { kind: "open" }, tell: ReportProgress): SnapshotFacts {
@@ -100,22 +97,7 @@ function openDatabase(
   using expected = openStateDatabase(":memory:");
   if (schemaOf(snapshot) !== schemaOf(expected))
     throw new Error(`${file} was modified: its tables do not match Keelson's schema`);
-  outdatedPasswords = removeStandbyPasswords(snapshot);
   index(snapshot, tell);
-}
-
-/** A restore with users leaves the standby's record behind, and with it the suspension of passwords. */
-function removeStandbyPasswords(database: Database): OutdatedPasswords | undefined {
-  if (database.query(`SELECT 1 FROM settings WHERE ${rowsOfKinds([standbyKind])}`).get() === null)
-    return undefined;
-  database.run("PRAGMA query_only = OFF");
-  const state = new Generation(database);
-  state.journal.write(0);
-  state.loadMetadata();
-  const outdated = removeOutdatedPasswords(state);
-  state.journal.commit();
-  database.run("PRAGMA query_only = ON");
-  return outdated;
 }
 
 function index(database: Database, tell: ReportProgress): void {
@@ -178,8 +160,8 @@ function compareAccess(path: string): RestoredAccess {
   using running = withKeys(connect(path, "write"), keysOf(snapshot!));
   running.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
   const access = restoredAccess(running.transaction(readAuth)(running), readAuth(snapshot!));
-  if (outdatedPasswords === undefined) return access;
-  return { ...access, ended: [...access.ended, `Passwords: ${outdatedPasswordsWarning(outdatedPasswords)}`] };
+  if (!suspendsPasswords(readStandby(snapshot!))) return access;
+  return { ...access, granted: [...access.granted, `Passwords: ${outdatedPasswordsWarning}`] };
 }
 
 function perform(job: PreviewJob, tell: ReportProgress): unknown {
