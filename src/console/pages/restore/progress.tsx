@@ -116,9 +116,11 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
       <>
         <CopySummary of={result} />
         <div class="actions">
-          <LinkButton href={address("/ui/keys/compare", changes)} icon="rotate-ccw">
-            Review or undo the changes
-          </LinkButton>
+          {result.written + result.deleted > 0 && (
+            <LinkButton href={address("/ui/keys/compare", changes)} icon="rotate-ccw">
+              Review or undo the changes
+            </LinkButton>
+          )}
           <LinkButton href={keysHref} icon="git-compare">
             Compare again
           </LinkButton>
