@@ -1,6 +1,6 @@
 /** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
 import { Type } from "@sinclair/typebox";
-import { revocationLevel, singleSignOnLevel } from "../base/feature-level";
+import { revocationLevel, singleSignOnLevel, standbyLevel } from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
 import { jsonCodec, type JsonOf } from "./database/codecs";
@@ -9,8 +9,10 @@ import type { NamedRecords } from "./database/named-records";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 
-/** The name of the only record of `appliedFilesKind`. */
+/** The name of the record of `appliedFilesKind` that has the hashes. */
 export const appliedFilesName = "members";
+/** An empty record of that kind, left by a restore with users from feature level 8 on. It outlives the restore's own record. */
+export const restoredUsersName = "restored-users";
 
 /** For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline. */
 export const appliedFilesKind = declareRecords({
@@ -75,8 +77,10 @@ export const baselineKind = declareRecords({
 export function noteRestoredUsers(
   records: NamedRecords,
   ofSnapshot: Pick<NamedRecords, "get" | "list">,
+  level: number,
 ): void {
   records.remove(appliedFilesKind, appliedFilesName);
+  if (level >= standbyLevel) records.put(appliedFilesKind, restoredUsersName, {});
   records.removeAll(baselineKind);
   for (const { name, value } of ofSnapshot.list(baselineKind)) records.put(baselineKind, name, value);
   const [now, then] = [records, ofSnapshot].map(

@@ -22,7 +22,7 @@ import { isAsSaved } from "../../state/restore/restores";
 import { momentKind } from "../../state/safeguards/moments";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { rollbackKind } from "../../state/safeguards/rollback-records";
-import { appliedFilesKind } from "../../state/setup";
+import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { openStateDatabase } from "../../storage/sqlite";
 import { RecordService } from "../records";
 import { standbyKind } from "../../state/standby/record";
@@ -108,7 +108,7 @@ export class MigrationService {
       rollbacks: namedRecords.count(rollbackKind),
       backupDestinations: storedSchedule(namedRecords)?.schedule?.to.length ?? 0,
       hasLabel: namedRecords.count(labelKind) > 0,
-      hasSetupFile: namedRecords.count(appliedFilesKind) > 0,
+      hasSetupFile: namedRecords.get(appliedFilesKind, appliedFilesName) !== undefined,
     };
   }
 

@@ -40,6 +40,12 @@ export class FileBaseline {
     return this.#merge.withheld;
   }
 
+  /** Describes the objects that lack a known grant, and to which the file would add access. */
+  async extendedAfterRemoval(): Promise<readonly string[]> {
+    if (this.#records.length > 0) await this.compare();
+    return this.#merge.extendedAfterRemoval;
+  }
+
   /** Returns the setup without the removed access. */
   compare(): Promise<Setup> {
     return this.#merge.run();

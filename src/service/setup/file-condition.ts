@@ -1,10 +1,14 @@
 /** The states of the condition `setup-file`, with their texts and remedies. */
 import { type Condition, failed, notChecked, overdue, verified, warning } from "../../base/domain/condition";
+import { listOf } from "./file-plan";
 import { chooseAction, type FileFacts } from "./rules/versions";
 
 const name = "setup-file";
 /** How long attempts may fail for a reason that is usually temporary. */
 const patienceMs = 30_000;
+/** Follows each recommendation of the command, because it sets everything that the file lists. */
+const dryRunFirst =
+  "Use --dry-run first: keelson apply also brings back removed access and replaced passwords.";
 
 export const beingApplied: Condition = notChecked(name, "The setup file is being applied.");
 export const beingCompared: Condition = notChecked(
@@ -51,14 +55,13 @@ export function notInEffect(upToDateMembers: readonly string[]): Condition {
     "Another version of the setup file is in effect.",
     upToDateMembers.length > 0
       ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
-      : "No member has that version. Give all members the correct file, and run keelson apply with it.",
+      : `No member has that version. Give all members the correct file, and run keelson apply with it. ${dryRunFirst}`,
   );
 }
 
 export function listsRemovedAccess(access: string): Condition {
-  const text =
-    "The setup file lists access that was removed from the cluster, or is withheld after a removal";
-  const remedy = "Remove it from the file too. To grant it, run keelson apply with the file.";
+  const text = "The setup file lists access that was removed from the cluster";
+  const remedy = `Remove it from the file too. To grant it again, run keelson apply with the file. ${dryRunFirst}`;
   return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.`, remedy } };
 }
 
@@ -72,7 +75,7 @@ export function passwordsNotInEffect(users: string): Condition {
 export const recipientsNotInEffect: Condition = warning(
   name,
   "The backup recipients in the setup file are not in effect, because they may be outdated.",
-  "Update the file. To use its recipients, run keelson apply with the file.",
+  `Update the file. To use its recipients, run keelson apply with the file. ${dryRunFirst}`,
 );
 export const notReadRecently: Condition = notChecked(
   name,
@@ -80,12 +83,24 @@ export const notReadRecently: Condition = notChecked(
 );
 export const applied: Condition = verified(name, "The setup file is applied.");
 
+/** Tells root what the recommended `keelson apply` would bring back. */
+export function withBroughtBack(condition: Condition, items: readonly string[]): Condition {
+  if (items.length === 0) return condition;
+  const { text, remedy } = condition.forRoot ?? condition;
+  return { ...condition, forRoot: { text, remedy: `${remedy} Here, it would bring back ${listOf(items)}.` } };
+}
+
 /** Says how to apply the pending changes. Names only members whose restart would apply them. */
 export function remedyFor(facts: FileFacts, ownName: string): string {
+  return `${nextStep(facts, ownName)} ${dryRunFirst}`;
+}
+
+function nextStep(facts: FileFacts, ownName: string): string {
   if (chooseAction(facts) !== "wait") return `Restart ${ownName}, or run keelson apply with the file.`;
-  if (facts.undoesRestore)
-    return "The file would change restored access or quotas. Update it, or run keelson apply with it.";
-  return facts.upToDateMembers.length > 0
-    ? `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`
-    : "The file would undo a later version. Update it, or run keelson apply with it.";
+  const update = "Update it, or run keelson apply with it.";
+  if (facts.isOutdated) return `The file would undo a later version. ${update}`;
+  if (facts.extendedAfterRemoval.length > 0)
+    return "The file adds access where some was removed outside the file. Run keelson apply with it.";
+  if (facts.undoesRestore) return `The file would change restored access or quotas. ${update}`;
+  return `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`;
 }

@@ -25,7 +25,13 @@ import {
   ruleGrants,
   withoutDeletedRoles,
 } from "./rules/grant-kinds";
-import { chooseObjectAction, type GrantKind, type Identified, mergeGrants } from "./rules/grants";
+import {
+  addsAfterRemoval,
+  chooseObjectAction,
+  type GrantKind,
+  type Identified,
+  mergeGrants,
+} from "./rules/grants";
 import { findIssuer, replacedSettings, rulesOf, settingIdsOf, wasDeletedUnderAnyName } from "./rules/issuers";
 import { describeClusterRules, keepRestriction, overtakenBy } from "./rules/precedence";
 import type { SetupObject } from "./section";
@@ -54,6 +60,8 @@ interface ObjectGrants<Grant> {
 export class FileMerge {
   /** Describes the access that the file lists, but does not grant again. */
   readonly withheld: string[] = [];
+  /** Describes the objects that lack a known grant, and to which the file would add access. */
+  readonly extendedAfterRemoval: string[] = [];
   /** What the file lists, by object id. */
   readonly listed = new Map<string, BaselineEntry>();
   /** By object id, the grants that the cluster has before the file is applied, but not afterwards. */
@@ -137,28 +145,20 @@ export class FileMerge {
       wasDeleted: wasDeletedUnderAnyName(issuer, this.member.state.auth.issuers, this.baseline),
     });
     if (granted === undefined || stored === undefined) return granted;
-    const known = this.#knownValues(objectIdOf({ ...object, name: stored.name }));
-    const ruleIdOf = (rule: Rule): string => valueIdOf(ruleGrants(this.accessOfUser).textOf(rule));
-    const grantedIds = new Set(granted.map(ruleIdOf));
-    const withholdsNewRule = rulesOf(issuer)
-      .map(ruleIdOf)
-      .some((id) => !known.has(id) && !grantedIds.has(id));
-    const rules = await this.#keepRestrictions(granted, stored, withholdsNewRule);
+    const rules = await this.#keepRestrictions(granted, stored);
     // An issuer rule that was added outside the file may name a deleted user. That must not cause the file to be rejected.
     const keptFromCluster = new Set(rules).intersection(new Set(stored.rules));
     for (const { user } of keptFromCluster) this.possiblyAbsentUsers.add(user);
     return rules;
   }
 
-  /** A withheld new rule may be meant to replace one of the file's own restrictions. With `keepsAll`, those stay too. */
-  async #keepRestrictions(granted: Rule[], stored: StoredIssuer, keepsAll: boolean): Promise<Rule[]> {
+  async #keepRestrictions(granted: Rule[], stored: StoredIssuer): Promise<Rule[]> {
     const object = { kind: "issuer", name: stored.name };
     const id = objectIdOf(object);
     if (!this.#knownValues(id).has(existence)) return granted;
     const kind = ruleGrants(this.accessOfUser);
     const identified = await this.#identify(stored.rules, kind);
-    const previousIds = valuesOf(keepsAll ? undefined : this.baseline.get(id));
-    const inCluster = describeClusterRules(identified, previousIds, granted);
+    const inCluster = describeClusterRules(identified, valuesOf(this.baseline.get(id)), granted);
     let rules = granted;
     for (const [position, upper] of inCluster.entries()) {
       const overtaken = overtakenBy(upper, inCluster.slice(position + 1));
@@ -225,10 +225,11 @@ export class FileMerge {
     const previousIds = valuesOf(this.baseline.get(storedId));
     const narrowerForms = grants.inCluster!.flatMap((grant) => kind.narrowerFormsOf?.(grant) ?? []);
     const widenedIds = new Set((await this.#identify(narrowerForms, kind)).map((one) => one.id));
-    const { granted, withheld, revokedIds } = mergeGrants(
-      { inFile, inCluster, previousIds, knownIds: new Set(knownIds.values().filter(isGrantId)), widenedIds },
-      kind,
-    );
+    const knownGrantIds = new Set(knownIds.values().filter(isGrantId));
+    const facts = { inFile, inCluster, previousIds, knownIds: knownGrantIds, widenedIds };
+    const merged = mergeGrants(facts, kind);
+    if (addsAfterRemoval(facts, merged, kind)) this.extendedAfterRemoval.push(name);
+    const { granted, withheld, revokedIds } = merged;
     // When an issuer is renamed, record its rules as revoked under the old name. Otherwise, reverting the rename could treat
     // them as removed outside the file, and would not grant them.
     if (storedId !== id) this.revoked.set(storedId, new Set(inCluster.map((one) => one.id)));

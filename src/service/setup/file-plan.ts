@@ -5,10 +5,11 @@ import { inByteOrder, rootName } from "../../state/auth/auth-table";
 import { baselineKind } from "../../state/setup";
 import { objectText } from "./diff";
 import { FileBaseline } from "./file-baseline";
-import { type FileVersions, lacksAuthentication } from "./file-versions";
+import { type FileVersions, hasOwnUsers, lacksAuthentication } from "./file-versions";
 import { planGranted } from "./granted-access";
+import { isAccess } from "./rules/restored";
 import type { FileAction } from "./rules/versions";
-import type { Plan } from "./section";
+import { Plan } from "./section";
 import { noteFileRecipients, planFileBackup } from "./sections/backup";
 import { planSetup, type Setup } from "./setup";
 
@@ -73,11 +74,18 @@ function warningAbout(items: readonly string[], text: string): string[] {
  * Returns an empty list if the cluster has no users other than a root user without a password.
  */
 function untrackedChanges({ member, changes }: Plan): string[] {
-  const { auth, namedRecords } = member.state;
-  if (namedRecords.count(baselineKind) > 0) return [];
-  const hasOwnUsers = auth
-    .userNames()
-    .some((name) => name !== rootName || auth.user(name)!.password.length > 0);
-  if (!hasOwnUsers) return [];
-  return changes.filter(({ kind }) => ["user", "role", "issuer"].includes(kind)).map(objectText);
+  if (member.state.namedRecords.count(baselineKind) > 0 || !hasOwnUsers(member)) return [];
+  return changes.filter(isAccess).map(objectText);
+}
+
+/** Describes the removed access and replaced secrets that `keelson apply` would bring back, unlike the flag. */
+export async function broughtBackByCommand(setup: Setup, { member, passwords }: Plan): Promise<string[]> {
+  const trial = new Plan(member, passwords, false);
+  const baseline = new FileBaseline(member, setup);
+  await baseline.plan(trial);
+  return [
+    ...baseline.removed,
+    ...Array.from(trial.keptPasswords, (name) => `the password of ${objectText({ kind: "user", name })}`),
+    ...(setup.backup && planFileBackup(setup.backup, trial) ? ["the backup recipients"] : []),
+  ];
 }

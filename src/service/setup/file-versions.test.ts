@@ -4,9 +4,11 @@ import { pick, shuffled } from "../../../test/faults/everything/draw";
 import type { Node } from "../../../test/sim/cluster";
 import { isFullLevel } from "../../../test/tools/level";
 import { generateIdentity } from "../../base/crypto/age/keys";
+import { thisMember } from "../../api/caller";
+import { PlainCall } from "../../api/plain-call";
 import { hex16 } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
-import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { appliedFilesKind, appliedFilesName, restoredUsersName } from "../../state/setup";
 import { hashPassword } from "../auth/passwords";
 import type { Setup } from "./setup";
 import { Scene, setupWith, validated } from "./test-support";
@@ -196,6 +198,32 @@ describe("if no member has the version in effect, as after a recovery", () => {
       await scene.apply(file);
       await expectStatus(scene, m2, "verified");
     });
+  });
+
+  test("after a restore with users, a file that adds a user waits", async () => {
+    const users = setupWith("one").users!.slice(0, 1);
+    const [scene, , m2] = await startedWith(setupWith("one", { users }));
+    await scene.forgetVersions();
+    await scene.settle(
+      scene
+        .service(scene.member)
+        .commit({ dryRun: false, prune: false }, new PlainCall(thisMember), async (plan) =>
+          plan.record(appliedFilesKind, restoredUsersName, {}),
+        ),
+    );
+    await scene.restart(m2, setupWith("one"));
+    await expectStatus(scene, m2, 'user "web". The file would change restored access');
+  });
+
+  test("a waiting file sets its backup destination, and names what keelson apply would bring back", async () => {
+    const [scene, , m2] = await startedWith(setupWith("leaked"));
+    await scene.apply({ ...withShop, users: withShop.users!.slice(0, 1) }, { prune: true });
+    await scene.forgetVersions();
+    const backup = { schedule: "1h", to: ["/copy"] };
+    await scene.restart(m2, setupWith("leaked", { backup }));
+    expect(await pending(scene, { roles: withShop.roles!, backup })).toEqual([]);
+    await expectStatus(scene, m2, "Use --dry-run first");
+    await expectStatus(scene, m2, 'it would bring back user "web", the password of user "root".');
   });
 
   test.each([

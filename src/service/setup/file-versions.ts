@@ -3,10 +3,12 @@ import { createHash } from "node:crypto";
 import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { storedSchedule } from "../../state/backup-records";
-import { appliedFilesKind, appliedFilesName, baselineKind } from "../../state/setup";
+import { rootName } from "../../state/auth/auth-table";
+import { storedRestores } from "../../state/restore/restores";
+import { appliedFilesKind, appliedFilesName, baselineKind, restoredUsersName } from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
 import { listsEarlierRecipients } from "./rules/outdated";
-import { takesAway } from "./rules/restored";
+import { reasonToWait } from "./rules/restored";
 import type { FileFacts } from "./rules/versions";
 import { Plan } from "./section";
 import { planSetup, type Setup } from "./setup";
@@ -60,13 +62,18 @@ export class FileVersions {
     const [own, inEffect] = [this.#stored[this.#id], this.#stored[inEffectKey]];
     const { upToDateMembers } = this;
     const isOutdated = upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan));
+    const extendedAfterRemoval = await new FileBaseline(this.member, setup).extendedAfterRemoval();
     return {
+      extendedAfterRemoval,
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
       upToDateMembers,
       wasUpToDate: this.#isUpToDate(this.#id),
       isOutdated,
-      undoesRestore: inEffect === undefined && !isOutdated && (await undoesRestore(setup, plan)),
+      undoesRestore:
+        inEffect === undefined &&
+        !isOutdated &&
+        (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan))),
       lacksAuthentication: lacksAuthentication(setup, this.member),
     };
   }
@@ -112,15 +119,35 @@ function digestOf(setup: Setup): string {
   return createHash("sha256").update(JSON.stringify(setup)).digest("base64");
 }
 
-/** Plans the file without committing it. A cluster without a baseline is new, or was not set up by a file. */
+/** Whether the cluster has users other than a root user without a password. */
+export function hasOwnUsers({ state: { auth } }: Host): boolean {
+  return auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
+}
+
+function hasRestoredUsers({ state: { namedRecords } }: Host): boolean {
+  if (namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined) return true;
+  // Below feature level 8, only the restore's own record shows it, until that is deleted.
+  return storedRestores(namedRecords).some(
+    ({ restore }) => restore.withUsers && restore.done !== undefined && restore.reset === undefined,
+  );
+}
+
+/** Plans the file without committing it. */
 async function undoesRestore(setup: Setup, { member, passwords, keptPasswords }: Plan): Promise<boolean> {
-  if (member.state.namedRecords.count(baselineKind) === 0) return false;
+  const { namedRecords, lineage } = member.state;
+  const isReason = reasonToWait({
+    hasBaseline: namedRecords.count(baselineKind) > 0,
+    isRecovered: lineage !== undefined,
+    hasRestoredUsers: hasRestoredUsers(member),
+    hasOwnUsers: hasOwnUsers(member),
+  });
+  if (isReason === undefined) return false;
   const trial = new Plan(member, passwords, false);
   trial.renamesIssuers = true;
   for (const name of keptPasswords) trial.keptPasswords.add(name);
   const { backup: _backup, ...others } = await new FileBaseline(member, setup).plan(trial);
   await planSetup(others, trial);
-  return trial.changes.some(takesAway);
+  return trial.changes.some(isReason);
 }
 
 async function undoesLaterFile(setup: Setup, plan: Plan): Promise<boolean> {

@@ -547,11 +547,20 @@ describe("at member startup", () => {
     await scene.settle(scene.member.write({ case: "auth", value: change }, "auth", { caller: thisMember }));
     for (const file of files) await scene.restart(scene.cluster.nodes[0]!, file);
     expect(scene.member.state.auth.permissionsOf("web")).toEqual([]);
-    expect(await reported(scene, "setup-file", "failed")).toContain('of role "web"');
+    expect(await reported(scene, "setup-file", "failed")).toContain('removed from role "web"');
     await scene.apply(files.at(-1)!);
     await reported(scene, "setup-file", "verified");
     await scene.restart(scene.cluster.nodes[0]!, withPermissions("new/:read"));
     expect(await scene.apply(withPermissions("new/:read"))).toEqual([]);
+  });
+
+  test("an edit that replaces a permission after a removal waits as a whole", async () => {
+    const scene = await tracking(withPermissions("web/:read", "motd/:read"));
+    await scene.apply(withPermissions("web/:read"));
+    const before = scene.versions;
+    await scene.restart(scene.cluster.nodes[0]!, { ...withPermissions("site/:read"), ...edit });
+    expect(await reported(scene, "setup-file", "failed")).toContain('removed from role "web"');
+    expect(scene.versions).toBe(before);
   });
 
   test("a permission that was widened and then listed does not count as removed", async () => {

@@ -11,7 +11,7 @@ import { changeText, objectText } from "./diff";
 import { BadSetup } from "./field";
 import { FileBaseline } from "./file-baseline";
 import * as conditions from "./file-condition";
-import { listOf, planAction } from "./file-plan";
+import { broughtBackByCommand, listOf, planAction } from "./file-plan";
 import { FileVersions, lacksAuthentication } from "./file-versions";
 import { wouldDropAccess } from "./granted-access";
 import type { PasswordHashes } from "./password-hashes";
@@ -25,6 +25,7 @@ import {
   type StartFacts,
 } from "./rules/serving";
 import {
+  appliesOnlyBackup,
   chooseAction,
   chooseTrialAction,
   type FileAction,
@@ -32,6 +33,7 @@ import {
   judgeComparison,
 } from "./rules/versions";
 import type { Change, Plan } from "./section";
+import { planFileBackup } from "./sections/backup";
 import { type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
 import { applicablePart, type CopiedUsers, copiedUsersOf } from "./standby";
@@ -185,8 +187,14 @@ export class StartupApply {
     if (this.#applied === undefined) return this.#unapplied;
     const versions = new FileVersions(member);
     if (versions.isBehind) return conditions.notInEffect(versions.upToDateMembers);
-    if (this.#removed?.list) return conditions.listsRemovedAccess(this.#removed.list);
-    if (listsOtherRecipients(this.#applied, member)) return conditions.recipientsNotInEffect;
+    const hasOtherRecipients = listsOtherRecipients(this.#applied, member);
+    const passwords = this.#otherPasswords === "" ? [] : [`the password of ${this.#otherPasswords}`];
+    if (this.#removed?.list)
+      return conditions.withBroughtBack(conditions.listsRemovedAccess(this.#removed.list), [
+        ...passwords,
+        ...(hasOtherRecipients ? ["the backup recipients"] : []),
+      ]);
+    if (hasOtherRecipients) return conditions.withBroughtBack(conditions.recipientsNotInEffect, passwords);
     if (this.#otherPasswords !== "") return conditions.passwordsNotInEffect(this.#otherPasswords);
     return file === undefined ? conditions.notReadRecently : conditions.applied;
   }
@@ -221,21 +229,28 @@ export class StartupApply {
     const { member, setup } = this.parts;
     try {
       let attempt!: Attempt;
+      let broughtBack: string[] = [];
       const { changes } = await this.#commit(async (plan) => {
         const versions = new FileVersions(member);
         const facts = await versions.factsOf(setup, plan);
         const action = chooseAction(facts);
         attempt = { facts, action, warnings: await planAction(action, setup, versions, plan) };
+        if (setup.backup && appliesOnlyBackup(facts)) planFileBackup(setup.backup, plan);
+        if (action === "wait") broughtBack = await broughtBackByCommand(setup, plan);
       });
       this.#isSettled = true;
       if (attempt.action !== "wait") this.#applied = setup;
-      this.#logAttempt(attempt, changes);
+      this.#logAttempt(attempt, changes, broughtBack);
     } catch (error) {
       this.#noteFailure(error);
     }
   }
 
-  #logAttempt({ facts, action, warnings }: Attempt, changes: readonly Change[]): void {
+  #logAttempt(
+    { facts, action, warnings }: Attempt,
+    changes: readonly Change[],
+    broughtBack: readonly string[],
+  ): void {
     const { log, path } = this.parts;
     for (const text of warnings) log.warn(text, { file: path });
     const fields = { file: path, changes: changes.map(changeText) };
@@ -248,6 +263,7 @@ export class StartupApply {
         return log.warn("skipping the setup file: it may be older than the version in effect", {
           ...fields,
           remedy: this.#remedyFor(facts),
+          ...(broughtBack.length > 0 && { applyBringsBack: listOf(broughtBack) }),
         });
     }
   }
@@ -350,6 +366,8 @@ export class StartupApply {
     const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
     await planAction(chooseTrialAction(file), setup, versions, plan);
     const trial = { hasChanges: plan.changes.length > 0, hasUnreadPassword: unread.length > 0 };
+    const recommendingCommand = async (condition: Condition): Promise<NotRecorded> =>
+      new NotRecorded(conditions.withBroughtBack(condition, await broughtBackByCommand(setup, plan)));
     switch (judgeComparison(file, trial)) {
       case "record":
         return;
@@ -358,10 +376,12 @@ export class StartupApply {
           throw new NotRecorded(conditions.notInEffect(file.upToDateMembers));
         return;
       case "not-in-effect":
-        throw new NotRecorded(conditions.notInEffect([]));
+        throw await recommendingCommand(conditions.notInEffect([]));
       case "changes-pending": {
         const pending = listOf(plan.changes.map(objectText));
-        throw new NotRecorded(conditions.changesPending(path, pending, this.#remedyFor(file)));
+        const extended = listOf(file.extendedAfterRemoval);
+        const cause = extended === "" ? pending : `${pending}. Access was removed from ${extended}`;
+        throw await recommendingCommand(conditions.changesPending(path, cause, this.#remedyFor(file)));
       }
       case "password-not-read":
         throw new NotRecorded(conditions.passwordNotRead);
@@ -380,7 +400,7 @@ function lacksBaseline({ state: { namedRecords, featureLevel } }: Host): boolean
   return (
     featureLevel >= setupBaselineLevel &&
     namedRecords.count(baselineKind) === 0 &&
-    namedRecords.count(appliedFilesKind) > 0
+    namedRecords.get(appliedFilesKind, appliedFilesName) !== undefined
   );
 }
 

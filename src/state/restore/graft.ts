@@ -87,7 +87,7 @@ export function graftState(
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);
     if (previous.cluster.featureLevel >= revocationLevel) {
       restored.auth.addRevocations([...original.auth.generations.all]);
-      noteRestoredUsers(restored.namedRecords, original.namedRecords);
+      noteRestoredUsers(restored.namedRecords, original.namedRecords, previous.cluster.featureLevel);
     }
   }
   if (reset) {

@@ -9,7 +9,7 @@ import {
   ruleGrants,
   withoutDeletedRoles,
 } from "./grant-kinds";
-import { chooseObjectAction, type GrantFacts, mergeGrants } from "./grants";
+import { addsAfterRemoval, chooseObjectAction, type GrantFacts, mergeGrants } from "./grants";
 import { accessByName, formatRules, parseRule, words } from "./test-support";
 
 function factsOf<Grant>(
@@ -52,10 +52,7 @@ test.each([
   ["a widened role is reset to the file's", "ab", "a", "ab", "ab", "", "a"],
   ["root is wider than any other", "a", "root", "a", "a", "", "root"],
   ["a narrower replacement widens no other role", "a abc", "ab", "a abc", "ab", "a abc", ""],
-  ["a new one is withheld after a removal", "a", "", "b", "", "b", ""],
-  ["a dropped one is still revoked after a removal", "a b", "b", "c", "", "c", "b"],
   ["the file can narrow one after a removal", "a b", "a", "ab", "ab", "", "a"],
-  ["one that the file widens after a removal stays", "ab b", "ab", "a", "ab", "a", ""],
   ["a widened one does not withhold a new one", "ab", "a", "ab b", "ab b", "", "a"],
   ["an empty one is never widened", "none", "a", "none", "", "none", "a"],
 ])("roles of a user: %s", (_, previous, cluster, file, granted, withheld, revoked) => {
@@ -88,7 +85,6 @@ test.each([
     "a:readwrite ab:write",
     "ab:write",
   ],
-  ["new access to a narrowed range is withheld", "a:read", "ab:read", "a:read ab:write", "ab:read"],
   ["narrowing overrides widening", "ab:readwrite", "ab:read a:readwrite", "ab:readwrite", "ab:read"],
 ])("permissions of a role: %s", (_, previous, cluster, file, granted) => {
   const merged = mergeGrants(factsOf(parsePermission, previous, cluster, file), permissionGrants);
@@ -117,3 +113,20 @@ test("a missing user or role is treated as deleted, except for root", () => {
 test("a deleted role is not granted", () => {
   expect(withoutDeletedRoles(["c", "b", "a"], new Set(["a", "c"]))).toEqual(["a", "c"]);
 });
+
+test.each([
+  // previous file, cluster, file
+  ["a", "", "b", true],
+  ["a b", "b", "c", true],
+  ["ab b", "ab", "a", true],
+  ["a b", "a", "ab", false],
+  ["a b", "a", "", false],
+  ["ab", "a", "ab b", false],
+  ["a", "a", "b", false],
+])(
+  "roles %p, changed to %p, and then edited to %p, add access after a removal: %p",
+  (previous, cluster, file, adds) => {
+    const [facts, kind] = [factsOf(String, previous, cluster, file), roleGrants(accessByName)];
+    expect(addsAfterRemoval(facts, mergeGrants(facts, kind), kind)).toBe(adds);
+  },
+);

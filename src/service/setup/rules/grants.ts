@@ -67,37 +67,9 @@ export interface MergedGrants<Grant> {
  * 1. A listed grant is granted, unless it was removed outside the file.
  * 2. A removed grant is still granted if it was widened, that is, replaced by grants that include all of its access.
  * 3. An unlisted grant is revoked, unless it is a narrower replacement for removed ones.
- * 4. While the object lacks a grant that was removed outside the file, it gains no access. The baseline has only a hash of that
- *    grant, so any new one might overlap it. New grants are then treated like removed ones.
  */
 export function mergeGrants<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
-  const merged = mergeWithout(removedOutside(facts), facts, kind);
-  const unlistedKnownIds = facts.knownIds.difference(idsOf([...facts.inFile, ...facts.inCluster]));
-  const isRestricted = merged.withheld.length > 0 || !unlistedKnownIds.isSubsetOf(facts.widenedIds);
-  const result = isRestricted ? mergeWithoutNewAccess(facts, kind) : merged;
-  return { ...result, revokedIds: result.revokedIds.union(unlistedKnownIds.intersection(facts.widenedIds)) };
-}
-
-function mergeWithoutNewAccess<Grant>(facts: GrantFacts<Grant>, kind: GrantKind<Grant>): MergedGrants<Grant> {
-  const clusterIds = idsOf(facts.inCluster);
-  const isHeld = coveredBy(facts.inCluster, kind);
-  const addsNothing = (grant: Grant): boolean =>
-    kind.canBeWidened(grant) && (kind.accessOf(grant).length === 0 || isHeld(grant));
-  const additions = facts.inFile.filter(
-    ({ grant, id }) => !facts.knownIds.has(id) && !clusterIds.has(id) && !addsNothing(grant),
-  );
-  // If the file widens a grant, the narrower one stays as a replacement.
-  const isWidenedByFile = coveredBy(additions, kind);
-  const narrowerIds = idsOf(facts.inCluster.filter(({ grant }) => isWidenedByFile(grant)));
-  const previousIds = facts.previousIds.difference(narrowerIds);
-  return mergeWithout(removedOutside(facts).union(new Set(additions)), { ...facts, previousIds }, kind);
-}
-
-function mergeWithout<Grant>(
-  removed: ReadonlySet<Identified<Grant>>,
-  facts: GrantFacts<Grant>,
-  kind: GrantKind<Grant>,
-): MergedGrants<Grant> {
+  const removed = removedOutside(facts);
   const candidates = possibleReplacements(facts, removed, kind);
   const narrowerByScope = narrowerReplacements(candidates, removed, kind);
   const wider = candidates.filter(({ grant }) => !narrowerByScope.has(kind.scopeOf(grant)));
@@ -123,7 +95,30 @@ function mergeWithout<Grant>(
   for (const { grant } of replacements) granted.add(grant);
 
   const revokedIds = idsOf(facts.inCluster).difference(idsOf([...facts.inFile, ...replacements]));
-  return { granted: [...granted], withheld, revokedIds };
+  const widenedIds = unlistedKnownIds(facts).intersection(facts.widenedIds);
+  return { granted: [...granted], withheld, revokedIds: revokedIds.union(widenedIds) };
+}
+
+/**
+ * Whether the file adds access to an object that lacks a known grant. The baseline has only a hash of that grant, so any new
+ * one might overlap it. `versions.ts` lets such a file wait.
+ */
+export function addsAfterRemoval<Grant>(
+  facts: GrantFacts<Grant>,
+  { withheld }: MergedGrants<Grant>,
+  kind: GrantKind<Grant>,
+): boolean {
+  if (withheld.length === 0 && unlistedKnownIds(facts).isSubsetOf(facts.widenedIds)) return false;
+  const existingIds = facts.knownIds.union(idsOf(facts.inCluster));
+  const isHeld = coveredBy(facts.inCluster, kind);
+  const addsNothing = (grant: Grant): boolean =>
+    kind.canBeWidened(grant) && (kind.accessOf(grant).length === 0 || isHeld(grant));
+  return facts.inFile.some(({ grant, id }) => !existingIds.has(id) && !addsNothing(grant));
+}
+
+/** Returns the known grants that neither the file nor the cluster has. */
+function unlistedKnownIds<Grant>({ inFile, inCluster, knownIds }: GrantFacts<Grant>): Set<string> {
+  return knownIds.difference(idsOf([...inFile, ...inCluster]));
 }
 
 /** Returns the grants that were removed outside the file: those in the file and the baseline, but not in the cluster. */

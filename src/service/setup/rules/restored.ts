@@ -10,8 +10,30 @@ import type { Change, Detail } from "../section";
  */
 export function takesAway({ action, kind, details }: Change): boolean {
   if (kind === "prefixQuota" || kind === "userQuota") return true;
-  const isAccess = kind === "role" || kind === "user" || kind === "issuer";
-  return isAccess && action !== "create" && (action === "delete" || !details.every(isAddition));
+  return isAccess({ kind }) && action !== "create" && (action === "delete" || !details.every(isAddition));
+}
+
+export function isAccess({ kind }: Pick<Change, "kind">): boolean {
+  return kind === "role" || kind === "user" || kind === "issuer";
+}
+
+export interface RestoreFacts {
+  readonly hasBaseline: boolean;
+  /** The cluster was created from a backup or snapshot, or has been through a forced recovery. */
+  readonly isRecovered: boolean;
+  /** An online restore has replaced the users, and the baseline with them. */
+  readonly hasRestoredUsers: boolean;
+  /** There are users other than a root user without a password. */
+  readonly hasOwnUsers: boolean;
+}
+
+/** Returns the test for planned changes that make a file wait while no version is in effect, or undefined if none does. */
+export function reasonToWait(facts: RestoreFacts): ((change: Change) => boolean) | undefined {
+  // This is the first use of the flag.
+  if (!facts.hasBaseline && !facts.isRecovered && !facts.hasRestoredUsers) return undefined;
+  // If the baseline may have missed a removal, an addition or a password may bring back what was removed.
+  const missesRemovals = facts.hasRestoredUsers || (!facts.hasBaseline && facts.hasOwnUsers);
+  return missesRemovals ? (change) => isAccess(change) || takesAway(change) : takesAway;
 }
 
 function isAddition({ field, before, after }: Detail): boolean {

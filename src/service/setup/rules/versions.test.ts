@@ -8,6 +8,7 @@ const behind: ComparedFile = {
   wasUpToDate: false,
   isOutdated: false,
   undoesRestore: false,
+  extendedAfterRemoval: [],
   lacksAuthentication: false,
   isOrphaned: false,
 };

@@ -20,8 +20,10 @@ export interface FileFacts {
   readonly wasUpToDate: boolean;
   /** The file would undo a later one (`outdated.ts`). This is only examined if no member is up to date. */
   readonly isOutdated: boolean;
-  /** No version has taken effect since a restore, and the file would take something away (`restored.ts`). */
+  /** No version has taken effect since a restore, and the file may undo what was restored (`restored.ts`). */
   readonly undoesRestore: boolean;
+  /** The roles, users and issuers that lack a known grant, and to which the file would add access (`grants.ts`). */
+  readonly extendedAfterRemoval: readonly string[];
   /** The file requires authentication, but authentication is disabled. */
   readonly lacksAuthentication: boolean;
 }
@@ -29,7 +31,7 @@ export interface FileFacts {
 /**
  * - `apply`: the file is applied, and becomes the version in effect.
  * - `skip`: the file has been applied before. It is only recorded as this member's.
- * - `wait`: the member is behind. The file is neither applied nor recorded.
+ * - `wait`: the member is behind, or the file may undo a change of access. The file is neither applied nor recorded.
  *
  * With `skip` and `wait`, the member still enables authentication if the file requires it, and creates root if necessary.
  */
@@ -41,10 +43,20 @@ export function chooseAction(facts: FileFacts): FileAction {
   if (facts.isInEffect) return facts.lacksAuthentication ? "apply" : "skip";
   // A restart without an edit applies nothing, even if the last member with the version in effect has been removed.
   if (facts.isUnchanged) return "skip";
+  // Applying only the rest could revoke a grant without adding its replacement, and lock its clients out.
+  if (facts.extendedAfterRemoval.length > 0) return "wait";
   // Fast-forward only: an edit is applied only if it was made to the version in effect.
   if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
   // No member has the version in effect, so a fast-forward is impossible. Check the file's content instead.
   return facts.isOutdated || facts.undoesRestore ? "wait" : "apply";
+}
+
+/**
+ * Whether the backup section is applied although the file waits. Otherwise, a recovered copy of a cluster would write to the
+ * destinations of the original.
+ */
+export function appliesOnlyBackup(facts: FileFacts): boolean {
+  return chooseAction(facts) === "wait" && facts.undoesRestore && !facts.isOutdated;
 }
 
 /** The facts about a file that a running member compares with the cluster. `serving.ts` decides when it does that. */

@@ -81,11 +81,12 @@ async function editAfterChanges(
   await operator.remove(`/users/${login.name}`);
   const edited = [issuer("kept", { b: "root", c: "root" }), issuer("renamed", { a: "pod" }, "deleted")];
   await restartWithFile(world, member, [], { roles, issuers: edited });
+  await restartWithFile(world, member, [login], { roles, issuers: edited });
   const newest = issuer("kept", { newest: "pod", b: "root", c: "root" });
   await restartWithFile(world, member, [login], { roles, issuers: edited.with(0, newest) });
   await restartWithFile(world, outdated, [], { ...open, roles, issuers: edited });
   await checkRejected(world, login);
-  // The newest rule is withheld, because the issuer lacks a rule that was removed outside the file.
+  // The file with the newest rule waits, because the issuer lacks a rule that was removed outside the file.
   for (const setup of [{ roles }, { issuers: [pod.issuer, issuer("kept", narrowed)] }]) {
     const { changes } = (await apply(setup, { dryRun: true, prune: "issuers" in setup })) as {
       changes: object[];
