@@ -10,6 +10,7 @@ import { graftState } from "./graft";
 import { restoreKind } from "./restores";
 import { resetSourceId } from "../migration";
 import { Generation } from "../database/generation";
+import { appliedFilesKind, restoredUsersName } from "../setup";
 import { delaysKind } from "../standby/delays";
 import { StateMachine } from "../state-machine";
 import { apply, bytes, put } from "../test-support";
@@ -105,6 +106,24 @@ test("a restore with users logs out those whose password differs", () => {
     3n,
   ]);
 });
+
+test.each([
+  [standbyLevel, true, true],
+  [standbyLevel, false, false],
+  [standbyLevel - 1, true, false],
+])(
+  "at level %i, a restore (with users: %p) leaves a record for --apply-file: %p",
+  (featureLevel, withUsers, isLeft) => {
+    const [snapshot, running] = [open(), open()];
+    running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
+    apply(running, { case: "clusterVersion", value: { version: "3.7.0", featureLevel } });
+    for (const state of [snapshot, running]) state.close();
+    const entry = { restore: { ...restore, withUsers }, index: 3, term: 1, atMs: 1_000 };
+    graftState(snapshot.database, running.database, entry);
+    const { namedRecords } = StateMachine.open(snapshot.database);
+    expect(namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined).toBe(isLeft);
+  },
+);
 
 test("an expiry or a checkpoint that was decided before a restore does not affect the restored lease", () => {
   const [snapshot, running] = [open(), open()];
