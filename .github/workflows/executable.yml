@@ -27,7 +27,7 @@ jobs:
           node-version: 22
           package-manager-cache: false
       - run: npm ci
-      - name: Build the executable, and run the README's first steps
+      - name: Build the executable, and run the quick start's first steps
         env:
           TARGET: ${{ inputs.target }}
         run: |
