@@ -7,6 +7,8 @@ import { topicGroups } from "../src/console/manual";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { scratchDir } from "./tools/server";
 
+const writtenByHand = "older-releases";
+
 test("the generated code and manual pages are current; otherwise run npm run generate", async () => {
   const copy = scratchDir("generate");
   for (const path of ["package.json", "bunfig.toml", "tsconfig.json", "src", "web"])
@@ -14,7 +16,9 @@ test("the generated code and manual pages are current; otherwise run npm run gen
   symlinkSync(join(repositoryDir, "node_modules"), join(copy, "node_modules"));
   const generated = [...new Glob("src/proto/gen/**/*.ts").scanSync(repositoryDir)];
   expect(generated.length).toBeGreaterThan(5);
-  const reference = topicGroups["Reference"]!.map(({ name }) => name);
+  const reference = topicGroups["Reference"]!.map(({ name }) => name).filter(
+    (name) => name !== writtenByHand,
+  );
   generated.push(...["README", ...reference].map((name) => `web/docs/${name}.md`));
   for (const path of generated) await Bun.write(join(copy, path), "");
   runToEnd(["npm", "run", "generate"], { cwd: copy });

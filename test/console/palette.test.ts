@@ -98,12 +98,13 @@ test("menu entries lead to the first permitted tab", async () => {
     );
     return Array.from(markup?.[0].matchAll(/ href="\/ui\/(\w*)"/g) ?? [], ([, name]) => name!);
   };
-  expect(await linksIn(root, "page-tabs")).toEqual(["backups", "moments", "restore"]);
+  expect(await linksIn(root, "page-tabs")).toEqual(["backups", "moments"]);
   expect(await linksIn(reader, "page-tabs")).toEqual([]);
   expect((await linksIn(root, "rail")).slice(8)).toEqual([
     "space",
     "backups",
     "snapshots",
+    "restore",
     "protected",
     "users",
     "help",

@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
-import { type Caller, nobody, thisMember } from "../../api/caller";
+import { type Caller, nobody } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
@@ -422,7 +422,7 @@ describe("at member startup", () => {
     expect(scene.member.state.auth.enabled).toBe(false);
   });
 
-  test("an edit undoes a replacement that is not narrower, until the file lists it", async () => {
+  test("an edit undoes a replacement that is not narrower, until keelson apply sets it with the file", async () => {
     const setup = setupWith("one", { issuers: [issuer("corp")] });
     const scene = await tracking(setup);
     const wider: Setup = {
@@ -454,8 +454,11 @@ describe("at member startup", () => {
       ["web"],
       [expect.objectContaining({ value: "staff", user: "web" })],
     ]);
+    // The role now lacks a grant that was removed outside the file, so a file that adds to it waits.
     await scene.restart(scene.cluster.nodes[0]!, wider);
-    expect(await scene.apply(wider)).toEqual([]);
+    expect(await reported(scene, "setup-file", "failed")).toContain('removed from role "web"');
+    expect(await scene.apply(wider)).toHaveLength(3);
+    await reported(scene, "setup-file", "verified");
   });
 
   test("an edit takes a widened permission back to the listed one", async () => {
@@ -544,7 +547,8 @@ describe("at member startup", () => {
     const scene = await tracking(withPermissions("web/:read"));
     const revoke = { role: "web", key: Buffer.from("web/"), rangeEnd: Buffer.from("web0") };
     const change = create(AuthChangeSchema, { change: { case: "roleRevokePermission", value: revoke } });
-    await scene.settle(scene.member.write({ case: "auth", value: change }, "auth", { caller: thisMember }));
+    const caller = passwordLogin(scene.member.state, "root") as Caller;
+    await scene.settle(scene.member.write({ case: "auth", value: change }, "auth", { caller }));
     for (const file of files) await scene.restart(scene.cluster.nodes[0]!, file);
     expect(scene.member.state.auth.permissionsOf("web")).toEqual([]);
     expect(await reported(scene, "setup-file", "failed")).toContain('removed from role "web"');
