@@ -48,6 +48,8 @@ const LineageShape = Type.Object({
   lastRecipients: optional(LastRecipientsShape),
   /** The first revision and the time of each restore. The history lacks what was written between a backup and that time. */
   starts: optional(StartsShape),
+  /** All of `starts` are forced recoveries, which keep the data. Releases up to 0.6.0 do not write this. */
+  isOnlyForced: optional(Type.Boolean()),
 });
 export type Lineage = JsonOf<typeof LineageShape>;
 
@@ -85,7 +87,10 @@ export function afterRemoval(
   const time = /^forcedAtMs=(\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
   if (time === undefined) return undefined;
   const earlier = before?.starts?.filter((one) => one.revision !== revision).slice(-ancestorsMax) ?? [];
-  return { ancestors: [], ...before, starts: [...earlier, { revision, atMs: Number(time) }] };
+  return {
+    ...(before ?? { ancestors: [], isOnlyForced: true }),
+    starts: [...earlier, { revision, atMs: Number(time) }],
+  };
 }
 
 /** Lists each series once, at its first position, with the highest known end. */

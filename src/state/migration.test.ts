@@ -2,11 +2,13 @@ import { expect, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { byLevel } from "../../test/tools/level";
+import { standbyLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { encodeInt64 } from "../proto/wire";
 import { encodeRecord, encodeTombstone } from "./mvcc/record";
+import { appliedFilesKind, restoredUsersName } from "./setup";
 import { StateMachine } from "./state-machine";
 import { apply, bytes, compact, hashOf, put, rangeOf, remove } from "./test-support";
 
@@ -54,6 +56,17 @@ test("a history is imported in batches across a restart, and only then are write
   expect(hashOf(state)).toEqual(hashOf(source));
   send(state, encoded({ fromRevision: 4n, revision: 4n, isLast: true }));
   expect(put(restarted(state), "c")).toMatchObject({ kind: "put", revision: 5 });
+});
+
+test.each([
+  [standbyLevel - 1, []],
+  [standbyLevel, [restoredUsersName]],
+])("at feature level %i, an import of users leaves the records %j", (version, names) => {
+  const state = open();
+  const data = encoded({ fromRevision: 1n, revision: 1n, auth: { users: [{ name: bytes("ann") }] } });
+  apply(state, { case: "moveIn", value: { source: 7n, data } }, 1, { version });
+  expect(state.auth.userNames()).toEqual(["ann"]);
+  expect(state.namedRecords.namesOf(appliedFilesKind)).toEqual(names);
 });
 
 test("the last step may be repeated; other steps and those from another source are rejected", () => {

@@ -7,7 +7,7 @@ import { Type } from "@sinclair/typebox";
 import { attempt } from "../base/attempt";
 import { emptyBytes } from "../base/bytes";
 import type { RefusalName } from "../base/errors";
-import { revocationLevel } from "../base/feature-level";
+import { revocationLevel, standbyLevel } from "../base/feature-level";
 import type { ClusterId, LogIndex, Revision } from "../base/ids";
 import { leaseTtlSecondsMax } from "../base/limits";
 import {
@@ -27,11 +27,13 @@ import {
   historyFates,
   transientFates,
 } from "./database/kinds";
+import type { NamedRecords } from "./database/named-records";
 import { kindOfRecord } from "./mvcc/foreign-record";
 import { parseRecord, RecordFields } from "./mvcc/record";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 import type { SettingsTable, StoredMap, StoredValue } from "./database/settings-table";
+import { noteImportedUsers } from "./setup";
 import { type Slice, spend, type Steps } from "./slices";
 import type { Standby } from "./standby/standby";
 import { standbySourceId } from "./standby/record";
@@ -45,6 +47,7 @@ export interface MigrationContext {
   readonly cluster: ClusterTable;
   readonly auth: AuthTable;
   readonly migration: Migration;
+  readonly namedRecords: NamedRecords;
   readonly bumps: StoredValue<readonly Revision[]>;
   readonly slice: Slice;
 }
@@ -270,7 +273,9 @@ function* take(context: MigrationContext, batch: MoveBatch, level: number): Step
   if (batch.compactedRevision > Math.max(0, store.compactedRevision))
     store.compact(Number(batch.compactedRevision));
   if (batch.bumps.length > 0) bumps.set([...(bumps.get() ?? []), ...batch.bumps.map(Number)]);
-  if (batch.auth !== undefined) importAuth(context, batch.auth, level);
+  if (batch.auth === undefined) return;
+  importAuth(context, batch.auth, level);
+  if (level >= standbyLevel) noteImportedUsers(context.namedRecords);
 }
 
 export function importAuth(

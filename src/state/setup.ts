@@ -11,7 +11,10 @@ import type { ApplyResult } from "./results";
 
 /** The name of the record of `appliedFilesKind` that has the hashes. */
 export const appliedFilesName = "members";
-/** An empty record of that kind, left by a restore with users from feature level 8 on. It outlives the restore's own record. */
+/**
+ * An empty record of that kind, from feature level 8 on. It exists from when a restore, a migration or a standby replaces
+ * the users until a whole file takes effect.
+ */
 export const restoredUsersName = "restored-users";
 
 /** For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline. */
@@ -89,6 +92,12 @@ export function noteRestoredUsers(
   if (now === undefined || then === undefined) return;
   const dropped = new Set([...now.dropped, ...then.listed, ...then.dropped]).difference(new Set(now.listed));
   records.put(grantedAccessKind, grantedAccessName, { ...now, dropped: [...dropped].slice(0, droppedMax) });
+}
+
+/** Users from another cluster owe nothing to the setup file, so the records about it no longer describe them. */
+export function noteImportedUsers(records: NamedRecords): void {
+  for (const kind of [appliedFilesKind, baselineKind, grantedAccessKind]) records.removeAll(kind);
+  records.put(appliedFilesKind, restoredUsersName, {});
 }
 
 interface SetupContext {

@@ -101,6 +101,6 @@ function nextStep(facts: FileFacts, ownName: string): string {
   if (facts.isOutdated) return `The file would undo a later version. ${update}`;
   if (facts.extendedAfterRemoval.length > 0)
     return "The file adds access where some was removed outside the file. Run keelson apply with it.";
-  if (facts.undoesRestore) return `The file would change restored access or quotas. ${update}`;
+  if (facts.undoesRestore) return `The file would change restored or copied access, or quotas. ${update}`;
   return `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`;
 }

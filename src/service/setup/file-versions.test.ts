@@ -1,4 +1,5 @@
 /** Which version of the setup file is in effect after edits, reverts and restarts of simulated members. */
+import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { pick, shuffled } from "../../../test/faults/everything/draw";
 import type { Node } from "../../../test/sim/cluster";
@@ -8,8 +9,12 @@ import { thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { hex16 } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
+import { MoveBatch_AuthSchema, MoveBatchSchema, MoveInRequestSchema } from "../../proto/gen/keelson/move_pb";
+import { StandbyChangeSchema } from "../../proto/gen/keelson/command_pb";
+import { afterRemoval, forcedContext, type Lineage } from "../../state/lineage";
 import { appliedFilesKind, appliedFilesName, restoredUsersName } from "../../state/setup";
 import { hashPassword } from "../auth/passwords";
+import type { Plan } from "./section";
 import type { Setup } from "./setup";
 import { Scene, setupWith, validated } from "./test-support";
 
@@ -212,7 +217,7 @@ describe("if no member has the version in effect, as after a recovery", () => {
         ),
     );
     await scene.restart(m2, setupWith("one"));
-    await expectStatus(scene, m2, 'user "web". The file would change restored access');
+    await expectStatus(scene, m2, 'user "web". The file would change restored or copied access');
   });
 
   test("a waiting file sets its backup destination, and names what keelson apply would bring back", async () => {
@@ -242,6 +247,110 @@ describe("if no member has the version in effect, as after a recovery", () => {
     await scene.forgetVersions();
     await scene.restart(m2, { ...later, ...edit });
     expect(await pending(scene, { ...later, ...edit })).toEqual([]);
+  });
+});
+
+async function startWithLineage(
+  scene: Scene,
+  { member }: Node,
+  lineage: Lineage | undefined,
+  setup: Setup,
+): Promise<void> {
+  Object.defineProperty(member!.state, "lineage", { value: lineage });
+  await scene.settle(scene.start(member!, setup));
+}
+
+test.each([
+  ["is applied after a forced recovery", undefined, "verified"],
+  ["waits if that followed a restore", { ancestors: [], starts: [{ revision: 1, atMs: 1 }] }, "failed"],
+])("the first file %s", async (_, before, status) => {
+  const scene = new Scene();
+  const m1 = scene.cluster.nodes[0]!;
+  await scene.apply({ users: [{ name: "old", noPassword: true }] });
+  await startWithLineage(scene, m1, afterRemoval(before, forcedContext(2), 2), setupWith("one"));
+  await expectStatus(scene, m1, status);
+});
+
+describe("after the users of a source have replaced those of the file", () => {
+  const [root] = setupWith("one").users!;
+  const authOf = async (password: string) =>
+    create(MoveBatch_AuthSchema, {
+      enabled: true,
+      users: [
+        {
+          name: Buffer.from("root"),
+          password: Buffer.from(await hashPassword(password, 4)),
+          roles: ["root"],
+        },
+      ],
+      roles: [{ name: Buffer.from("root") }],
+    });
+
+  async function migrate(scene: Scene, password: string): Promise<void> {
+    const batch = { fromRevision: 1n, revision: 1n, isLast: true, auth: await authOf(password) };
+    const data = toBinary(MoveBatchSchema, create(MoveBatchSchema, batch));
+    await scene.settle(
+      scene.member.propose({ case: "moveIn", value: create(MoveInRequestSchema, { source: 7n, data }) }),
+    );
+  }
+
+  async function failOver(scene: Scene, password: string): Promise<void> {
+    const send = (change: NonNullable<MessageInitShape<typeof StandbyChangeSchema>["change"]>) =>
+      scene.settle(scene.member.propose({ case: "standby", value: create(StandbyChangeSchema, { change }) }));
+    const access = { version: "1", revision: 1, isEnabled: true, hasUsers: true, verifiedUsers: [] };
+    await send({
+      case: "findings",
+      value: { json: JSON.stringify({ access }), auth: await authOf(password) },
+    });
+    await send({ case: "confirmedUntilMs", value: 1n });
+    await scene.settle(scene.member.pause(2_000));
+    for (const node of scene.cluster.nodes) await expectStatus(scene, node, "verified");
+    await send({ case: "takeOver", value: { run: "a" } });
+    await send({ case: "release", value: { run: "a", revision: 100n } });
+    expect(scene.member.state.standby.record?.role).toBe("promoted");
+    await scene.settle(scene.member.pause(2_000));
+  }
+
+  describe.each(["a migration", "a failover"])("in %s", (event) => {
+    async function replaced(file: Setup, password: string): Promise<[Scene, Node]> {
+      const scene = new Scene();
+      const begin = create(StandbyChangeSchema, { change: { case: "begin", value: true } });
+      if (event === "a failover") await scene.settle(scene.member.propose({ case: "standby", value: begin }));
+      await scene.settle(Promise.all(scene.cluster.running().map((member) => scene.start(member, file))));
+      await (event === "a failover" ? failOver : migrate)(scene, password);
+      return [scene, scene.cluster.nodes[0]!];
+    }
+
+    test("a file that differs from them waits for keelson apply, even if it is edited", async () => {
+      const [scene, m1] = await replaced(setupWith("one"), "source");
+      await expectStatus(scene, m1, "The file would change restored or copied access");
+      const edited = setupWith("one", { protectedPrefixes: ["edit/"] });
+      await scene.restart(m1, edited);
+      expect(scene.member.state.auth.userNames()).toEqual(["root"]);
+      expect(await scene.hasRootPassword("source")).toBe(true);
+      await scene.apply(edited);
+      await expectStatus(scene, m1, "verified");
+    });
+
+    test("such a file also waits after a recovery", async () => {
+      const [scene, m1] = await replaced(setupWith("one"), "source");
+      await scene.forgetVersions();
+      // A recovery also drops this record, and leaves a lineage.
+      const drop = async (plan: Plan) => plan.record(appliedFilesKind, restoredUsersName, undefined);
+      await scene.settle(
+        scene.service(scene.member).commit({ dryRun: false, prune: false }, new PlainCall(thisMember), drop),
+      );
+      await startWithLineage(scene, m1, { ancestors: [{ series: "old" }] }, setupWith("one"));
+      await expectStatus(scene, m1, "The file would change restored or copied access");
+    });
+
+    test("a file that matches them takes effect, and so does its next edit", async () => {
+      const [scene, m1] = await replaced({ users: [root!], authentication: true }, "one");
+      await scene.settle(scene.member.pause(2_000));
+      await expectStatus(scene, m1, "verified");
+      await scene.restart(m1, setupWith("two"));
+      expect(await pending(scene, setupWith("two"))).toEqual([]);
+    });
   });
 });
 

@@ -5,7 +5,14 @@ import type { MemberWith } from "../../member/member";
 import { storedSchedule } from "../../state/backup-records";
 import { rootName } from "../../state/auth/auth-table";
 import { storedRestores } from "../../state/restore/restores";
-import { appliedFilesKind, appliedFilesName, baselineKind, restoredUsersName } from "../../state/setup";
+import {
+  appliedFilesKind,
+  appliedFilesName,
+  baselineKind,
+  grantedAccessKind,
+  grantedAccessName,
+  restoredUsersName,
+} from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
 import { listsEarlierRecipients } from "./rules/outdated";
 import { reasonToWait } from "./rules/restored";
@@ -24,7 +31,11 @@ export class FileVersions {
   readonly #recordVersion: number;
   readonly #id: string;
 
-  constructor(private readonly member: Host) {
+  /** @param isPartial Whether the setups passed to the methods are only the part of a file that a standby applies. */
+  constructor(
+    private readonly member: Host,
+    private readonly isPartial = false,
+  ) {
     const record = member.state.namedRecords.get(appliedFilesKind, appliedFilesName);
     this.#stored = record?.value ?? {};
     this.#recordVersion = record?.version ?? 0;
@@ -53,6 +64,11 @@ export class FileVersions {
       .toSorted();
   }
 
+  /** A standby's part does not count: it takes effect without being compared with the source's users. */
+  get #isFirstSinceReplacement(): boolean {
+    return !this.isPartial && awaitsWholeFile(this.member);
+  }
+
   #isUpToDate(id: string): boolean {
     return id in this.#stored && this.#stored[id] === this.#stored[inEffectKey];
   }
@@ -71,9 +87,9 @@ export class FileVersions {
       wasUpToDate: this.#isUpToDate(this.#id),
       isOutdated,
       undoesRestore:
-        inEffect === undefined &&
+        (inEffect === undefined || this.#isFirstSinceReplacement) &&
         !isOutdated &&
-        (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan))),
+        (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan, this.isPartial))),
       lacksAuthentication: lacksAuthentication(setup, this.member),
     };
   }
@@ -98,6 +114,8 @@ export class FileVersions {
     const hasChanged = Object.entries(value).some(([key, one]) => this.#stored[key] !== one);
     if (takesEffect || hasChanged)
       plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
+    if (this.#isFirstSinceReplacement && (takesEffect || equal.includes(this.#stored[inEffectKey] ?? "")))
+      plan.record(appliedFilesKind, restoredUsersName, undefined);
   }
 
   /** The stored hashes of files with this content. That of the version in effect comes first. */
@@ -124,8 +142,16 @@ export function hasOwnUsers({ state: { auth } }: Host): boolean {
   return auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
 }
 
-function hasRestoredUsers({ state: { namedRecords } }: Host): boolean {
-  if (namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined) return true;
+function awaitsWholeFile({ state: { namedRecords } }: Host): boolean {
+  return namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined;
+}
+
+function hasRestoredUsers(member: Host): boolean {
+  if (awaitsWholeFile(member)) return true;
+  const { namedRecords, standby } = member.state;
+  // A recovery drops that record, but keeps the baseline of a standby's part, which lists none of the source's users.
+  const listed = namedRecords.get(grantedAccessKind, grantedAccessName)?.value.listed ?? [];
+  if (standby.record?.access?.hasUsers === true && listed.length === 0) return true;
   // Below feature level 8, only the restore's own record shows it, until that is deleted.
   return storedRestores(namedRecords).some(
     ({ restore }) => restore.withUsers && restore.done !== undefined && restore.reset === undefined,
@@ -133,12 +159,16 @@ function hasRestoredUsers({ state: { namedRecords } }: Host): boolean {
 }
 
 /** Plans the file without committing it. */
-async function undoesRestore(setup: Setup, { member, passwords, keptPasswords }: Plan): Promise<boolean> {
+async function undoesRestore(
+  setup: Setup,
+  { member, passwords, keptPasswords }: Plan,
+  isPartial: boolean,
+): Promise<boolean> {
   const { namedRecords, lineage } = member.state;
   const isReason = reasonToWait({
     hasBaseline: namedRecords.count(baselineKind) > 0,
-    isRecovered: lineage !== undefined,
-    hasRestoredUsers: hasRestoredUsers(member),
+    isRecovered: lineage !== undefined && lineage.isOnlyForced !== true,
+    hasRestoredUsers: !isPartial && hasRestoredUsers(member),
     hasOwnUsers: hasOwnUsers(member),
   });
   if (isReason === undefined) return false;

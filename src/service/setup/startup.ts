@@ -145,13 +145,18 @@ export class StartupApply {
     };
   }
 
-  /** When another part of the file becomes applicable, this proceeds as if the member had restarted with an edited file. */
+  /** When another part of the file becomes applicable, this proceeds as if the member had restarted with it. */
   #followStandby(): void {
     if (copiedUsersOf(this.parts.member.state.standby.active) === this.parts.copiedUsers) return;
     this.parts = this.#applicableParts(this.given.onDisk()?.setup);
     this.#isSettled = false;
     this.#applied = undefined;
     this.#unapplied = conditions.beingApplied;
+  }
+
+  /** A promotion may overtake a plan, so this asks what the file was reduced to, and not what the cluster is now. */
+  #versions(): FileVersions {
+    return new FileVersions(this.parts.member, this.parts.copiedUsers !== "none");
   }
 
   #startFacts(): StartFacts {
@@ -226,12 +231,12 @@ export class StartupApply {
   }
 
   async #apply(): Promise<void> {
-    const { member, setup } = this.parts;
+    const { setup } = this.parts;
     try {
       let attempt!: Attempt;
       let broughtBack: string[] = [];
       const { changes } = await this.#commit(async (plan) => {
-        const versions = new FileVersions(member);
+        const versions = this.#versions();
         const facts = await versions.factsOf(setup, plan);
         const action = chooseAction(facts);
         attempt = { facts, action, warnings: await planAction(action, setup, versions, plan) };
@@ -318,7 +323,7 @@ export class StartupApply {
     const version = member.state.namedRecords.versionOf(appliedFilesKind, appliedFilesName);
     if (applied === undefined || this.#matchedAt === version || !new FileVersions(member).isBehind) return;
     await this.#commit(async (plan) => {
-      const versions = new FileVersions(member);
+      const versions = this.#versions();
       const { isUnchanged, isInEffect } = await versions.factsOf(applied, plan);
       if (isUnchanged && isInEffect) await versions.record(applied, plan, { takesEffect: false });
     });
@@ -362,7 +367,7 @@ export class StartupApply {
     const { member, path } = this.parts;
     const unread = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
     for (const { name } of unread) plan.keptPasswords.add(name);
-    const versions = new FileVersions(member);
+    const versions = this.#versions();
     const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
     await planAction(chooseTrialAction(file), setup, versions, plan);
     const trial = { hasChanges: plan.changes.length > 0, hasUnreadPassword: unread.length > 0 };

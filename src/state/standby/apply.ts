@@ -8,16 +8,14 @@ import type {
   StandbyChange_Release,
 } from "../../proto/gen/keelson/command_pb";
 import { type MoveBatch, MoveBatchSchema, type StandbyRequest } from "../../proto/gen/keelson/move_pb";
-import type { NamedRecords } from "../database/named-records";
 import { importAuth, isValidAuth, type MigrationContext } from "../migration";
 import type { ApplyResult } from "../results";
-import { appliedFilesKind, baselineKind, grantedAccessKind } from "../setup";
+import { appliedFilesKind, noteImportedUsers, restoredUsersName } from "../setup";
 import { findingsCodec, type StandbyRecord, standbySourceId } from "./record";
 import { mayBecomeStandby } from "./rules";
 
 interface StandbyContext extends MigrationContext {
   readonly leases: { readonly size: number };
-  readonly namedRecords: NamedRecords;
 }
 
 /** A batch describes the effects that watches, leases and logins must follow, as after a step of a migration. */
@@ -89,10 +87,11 @@ function saveFindings(
   if (auth === undefined) return undefined;
   importAuth(context, auth, level);
   context.auth.endLogins(context.auth.userNames().filter((name) => standby.isPasswordSuspended(name)));
-  // The setup file's users were just replaced. With these records, they would count as deleted on purpose, and would not
-  // be created after the promotion.
-  if (!hadUsers)
-    for (const kind of [appliedFilesKind, baselineKind, grantedAccessKind]) namedRecords.removeAll(kind);
+  // Later copies keep the records about the part of the setup file that a standby applies.
+  const isNoted = namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined;
+  if (!hadUsers || !isNoted) noteImportedUsers(namedRecords);
+  // Without users from the source, the whole file applies.
+  if (standby.active?.access?.hasUsers !== true) namedRecords.remove(appliedFilesKind, restoredUsersName);
   return create(MoveBatchSchema, { auth });
 }
 

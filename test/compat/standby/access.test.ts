@@ -6,7 +6,7 @@ import { isolatedTest } from "../../deploy/containers/isolation";
 import { untilCondition } from "../../tools/conditions";
 import { ensureEtcd } from "../../tools/etcd";
 import { runToEnd } from "../../tools/install";
-import { scratchDir, startKeelson } from "../../tools/server";
+import { keelsonCommand, scratchDir, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { atOnce, bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
 import { contentsOf, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
@@ -24,7 +24,7 @@ function fileWith(text: string): string {
 }
 
 test.each(etcdReleases)(
-  "users follow, and the setup file's users wait for the promotion: etcd %s",
+  "users follow, and the setup file's users wait for keelson apply: etcd %s",
   async (release, startEtcd) => {
     await using stage = new Stage();
     const etcd = await stage.own(startEtcd());
@@ -37,10 +37,13 @@ test.each(etcdReleases)(
       await source.call("userGrantRole", { user: name, role: "reader" });
     }
     await enableAuth(source, root.password);
+    const setup = fileWith(
+      `users:\n  - name: local\n    passwordFile: ${fileWith("old")}\n    roles: [root]\n`,
+    );
     const standby = await startStandby(stage, etcd.url, [
       "--standby-user=root",
       `--standby-password-file=${fileWith(root.password)}`,
-      `--apply-file=${fileWith(`users:\n  - name: local\n    passwordFile: ${fileWith("old")}\n    roles: [root]\n`)}`,
+      `--apply-file=${setup}`,
     ]);
     const readAs = (name: string, password = "old") =>
       outcomeOf(stage.client(standby.url, { name, password }).call("range", { key: bytes("key") }));
@@ -75,7 +78,12 @@ test.each(etcdReleases)(
     if (release !== "3.4") await becomes("password logins are suspended", "ann", "new");
     await stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce).result();
     expect(await readAs("ann", "newest")).toBe("accepted");
-    await until("the file is applied", async () => (await copy.call("userList", {})).users.includes("local"));
+    await untilCondition(standby.url, "setup-file", "has changes that are not applied", headers);
+    expect((await copy.call("userList", {})).users).not.toContain("local");
+    await stage
+      .start([...keelsonCommand(), "apply", "-f", setup, "--endpoints", standby.url, "--user=root:secret"])
+      .output();
+    await untilCondition(standby.url, "setup-file", "verified", headers);
     expect(await readAs("local")).toBe("accepted");
   },
 );

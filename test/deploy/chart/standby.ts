@@ -63,8 +63,8 @@ export async function runStandby(kubernetes: Kubernetes): Promise<void> {
     expect(await run(`${promote} --password of-source --yes`)).toContain("now accepts writes");
     await release.request("DELETE", "secrets/source");
     await release.upgrade({ logLevel: "warn" });
-    await eventually(async () => expect(await run("keelson ctl --user root:own put a b")).toBe("OK\n"));
-    expect(await run("keelson ctl --user root:own get greeting")).toBe("greeting\nhello\n");
+    await eventually(async () => expect(await run("keelson ctl --user root:of-source put a b")).toBe("OK\n"));
+    expect(await run("keelson ctl --user root:of-source get greeting")).toBe("greeting\nhello\n");
     await release.helm(["uninstall", "db", "--wait"]);
   } catch (error) {
     throw release.explain(error);

@@ -19,9 +19,9 @@ export function isAccess({ kind }: Pick<Change, "kind">): boolean {
 
 export interface RestoreFacts {
   readonly hasBaseline: boolean;
-  /** The cluster was created from a backup or snapshot, or has been through a forced recovery. */
+  /** The cluster was created from a backup or snapshot. */
   readonly isRecovered: boolean;
-  /** An online restore has replaced the users, and the baseline with them. */
+  /** An online restore, a migration or a standby has replaced the users, so the baseline does not describe them. */
   readonly hasRestoredUsers: boolean;
   /** There are users other than a root user without a password. */
   readonly hasOwnUsers: boolean;
