@@ -9,7 +9,7 @@ import { splitLine } from "../../src/command/completion/shell-words";
 import { ctlTree } from "../../src/command/ctl/tree";
 import { CommandLine } from "../../src/command/framework/command-line";
 import { asRoot, ensureDebianProgram } from "../tools/install";
-import { manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
+import { jqPath, manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
 import { scratchDir } from "../tools/server";
 import { programFolder, shell, waitingFunctions } from "./programs";
 
@@ -63,7 +63,7 @@ async function problemOf(texts: readonly string[]): Promise<string> {
     join(folder, ".page"),
     [
       `${ip} link set lo up; ${ip} address add 10.0.0.1/32 dev lo`,
-      `PATH=${programs}`,
+      `PATH=${programs}:${jqPath()}`,
       prelude,
       ...blocks,
     ].join("\n"),
