@@ -2,7 +2,7 @@
 import { create } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
-import { type Caller, nobody } from "../../api/caller";
+import { type Caller, nobody, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { BadSchedule } from "../../config/backups/schedule";
 import { generateIdentity } from "../../base/crypto/age/keys";
