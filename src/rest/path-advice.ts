@@ -161,7 +161,7 @@ export function unknownPathAdvice(
 
   const candidates = operations.filter((operation) => operation.method === method);
   const parameters = parametersOf(query);
-  // For `/compact`, which is `/maintenance/compact`.
+  // The first segment may be missing, as in `/compact` for `/maintenance/compact`.
   const nested = candidates.filter((one) => segmentsOf(one.path).indexOf(written) > 0);
   const names = new Set(operations.map((operation) => segmentsOf(operation.path)[0]!));
   if (!names.has(written) && nested.length > 0)

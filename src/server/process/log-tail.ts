@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { listDirectory, readCompressed, readTail } from "../../base/files/outside-files";
 import { backupsAmong } from "./log-backups";
 
-/** Each file costs a Worker. */
+/** Limited, because a Worker is started to read each file. */
 const rotatedFilesMax = 20;
 
 /**

@@ -6,7 +6,7 @@ import { chooseAction, type FileFacts } from "./rules/versions";
 const name = "setup-file";
 /** How long attempts may fail for a reason that is usually temporary. */
 const patienceMs = 30_000;
-/** Follows each recommendation of the command, because it sets everything that the file lists. */
+/** Appended to every remedy that recommends `keelson apply`, which sets everything that the file lists. */
 const dryRunFirst =
   "Use --dry-run first: keelson apply also brings back removed access and replaced passwords.";
 
