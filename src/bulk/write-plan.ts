@@ -67,85 +67,87 @@ export async function planWrites(
   { shownMax = 10, unchangedSince, isUndo = false }: PlanOptions = {},
 ): Promise<WritePlan> {
   const { revision } = access.services.store;
-  if (unchangedSince !== undefined && unchangedSince < access.services.store.compactedRevision) {
-    throw new Problem(
-      "compacted",
-      `The preview is based on revision ${unchangedSince}, which has been compacted, so later changes ` +
-        "cannot be detected.",
-      { fix: "Repeat the preview." },
-    );
-  }
-  let [created, changed, same, skipped, conflicts, bytes, deleted, detached] = [0, 0, 0, 0, 0, 0, 0, 0];
+  if (unchangedSince !== undefined) requireRetained(access, unchangedSince);
+  const counts = { created: 0, changed: 0, deleted: 0, same: 0, skipped: 0, conflicts: 0, detached: 0 };
+  let bytes = 0;
   const may = access.services.rights.of(access.call);
   let forbidden: Uint8Array | undefined;
   const pace = pacer();
   const first: PlannedKey[] = [];
   const writes: Write[] = [];
+
+  /** Counts a key, and lists it if it is among the first that differ. Returns whether it needs a write. */
+  async function tally(wanted: Wanted, current: KeyValue | undefined): Promise<boolean> {
+    const { key, value, source } = wanted;
+    const kind = differenceOf(current, wanted);
+    if (kind === undefined) {
+      counts.same++;
+      // The target already has this value, but a rename must still delete the source key.
+      return source !== undefined;
+    }
+    const isSkipped = kind === "changed" && !overwrite;
+    if (first.length < shownMax) first.push({ key, kind, bytes: (value ?? current!.value).length, value });
+    counts[kind === "new" ? "created" : kind]++;
+    if (unchangedSince !== undefined && (await isConflict(access, key, current, isSkipped, unchangedSince))) {
+      counts.conflicts++;
+      return false;
+    }
+    if (isSkipped) counts.skipped++;
+    else if (dropsLease(current, wanted)) counts.detached++;
+    return !isSkipped;
+  }
+
   for await (const wanted of keys) {
     await pace();
-    const { key, value, lease, source } = wanted;
-    const { kv } = await getKey(access, key);
-    const isSame =
-      value === undefined
-        ? kv === undefined
-        : kv !== undefined && Buffer.compare(kv.value, value) === 0 && (lease ?? kv.lease) === kv.lease;
-    if (isSame) {
-      same++;
-      // The target already has this value, but a rename must still delete the source key.
-      if (source === undefined) continue;
-    } else {
-      const kind = value === undefined ? "deleted" : kv === undefined ? "new" : "changed";
-      const isSkipped = kind === "changed" && !overwrite;
-      if (first.length < shownMax) first.push({ key, kind, bytes: (value ?? kv!.value).length, value });
-      if (kind === "new") created++;
-      else if (kind === "deleted") deleted++;
-      else changed++;
-      if (unchangedSince !== undefined && (await isConflict(access, key, kv, isSkipped, unchangedSince))) {
-        conflicts++;
-        continue;
-      }
-      if (isSkipped) {
-        skipped++;
-        continue;
-      }
-      detached += Number(dropsLease(kv, wanted));
-    }
-    bytes += key.length + (value?.length ?? 0);
+    const { kv } = await getKey(access, wanted.key);
+    if (!(await tally(wanted, kv))) continue;
+    bytes += wanted.key.length + (wanted.value?.length ?? 0);
     if (bytes > planBytesMax) {
       throw new Problem("too-large", "The keys and values exceed 64 MiB.", {
         fix: "Split the operation into smaller parts.",
       });
     }
     const write = { base: kv?.modRevision ?? 0n, ...wanted };
-    if (!isUndo && !access.services.browser.fitsOneStep(2, sizeOf(write))) {
-      throw new Problem(
-        "too-large",
-        `The value of ${plainLine(key, 80)} (${written(bytesOf(value?.length ?? 0))}) is too large for one request.`,
-        { fix: "Omit this key, or increase --max-request-bytes." },
-      );
-    }
+    if (!isUndo) requireFitsRequest(access, write);
     if (!may.root) forbidden ??= singleWrites([write]).find((one) => !may.write(one.key))?.key;
     writes.push(write);
   }
   const overQuota = forbidden ? undefined : await access.services.quotas.forecast(writes, access.call);
-  return {
-    revision,
-    created,
-    changed,
-    deleted,
-    same,
-    skipped,
-    conflicts,
-    detached,
-    bytes,
-    first,
-    writes,
-    forbidden,
-    overQuota,
-  };
+  return { revision, ...counts, bytes, first, writes, forbidden, overQuota };
 }
 
-function dropsLease(current: { readonly lease: bigint } | undefined, { value, lease = 0n }: Wanted): boolean {
+function requireRetained(access: ServiceAccess, previewRevision: bigint): void {
+  if (previewRevision >= access.services.store.compactedRevision) return;
+  throw new Problem(
+    "compacted",
+    `The preview is based on revision ${previewRevision}, which has been compacted, so later changes ` +
+      "cannot be detected.",
+    { fix: "Repeat the preview." },
+  );
+}
+
+function requireFitsRequest(access: ServiceAccess, write: Write): void {
+  if (access.services.browser.fitsOneStep(2, sizeOf(write))) return;
+  const size = written(bytesOf(write.value?.length ?? 0));
+  throw new Problem(
+    "too-large",
+    `The value of ${plainLine(write.key, 80)} (${size}) is too large for one request.`,
+    { fix: "Omit this key, or increase --max-request-bytes." },
+  );
+}
+
+/** Returns undefined if the store already has what is requested. */
+function differenceOf(
+  current: KeyValue | undefined,
+  { value, lease }: Wanted,
+): PlannedKey["kind"] | undefined {
+  if (current === undefined) return value === undefined ? undefined : "new";
+  if (value === undefined) return "deleted";
+  const isSame = Buffer.compare(current.value, value) === 0 && (lease ?? current.lease) === current.lease;
+  return isSame ? undefined : "changed";
+}
+
+function dropsLease(current: KeyValue | undefined, { value, lease = 0n }: Wanted): boolean {
   return value !== undefined && (current?.lease ?? 0n) !== 0n && lease === 0n;
 }
 
