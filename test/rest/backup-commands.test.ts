@@ -366,3 +366,12 @@ test("--to accepts a comma-separated list, and keeps a comma within a name", asy
   const schedule = await ok(`backup schedule set --when daily --to ${to.join()} -w json`);
   expect(JSON.parse(schedule)).toMatchObject({ to });
 });
+
+test("a restore with users that ends the command's own access says how to check it", async () => {
+  const name = at(JSON.parse(await ok("snapshot take -w json")), "name");
+  await ask("POST", "/users", { name: "later", password: "secret", roles: ["root"] });
+  expect(await fails(`restore --snapshot ${name} --with-users --yes`, "--user=later:secret")).toContain(
+    "check with keelson restore --list. If it has succeeded, log in with a restored user and password",
+  );
+  expect(await ok("restore --list")).toContain("Retained");
+});

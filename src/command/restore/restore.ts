@@ -237,10 +237,12 @@ class Session {
   async #replace(plan: Plan): Promise<void> {
     // Skip the staleness check with --yes: no one reviews the preview, and concurrent user changes would fail scripts.
     const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
+    // A restore that succeeds may end this command's own access, before it has read the result.
+    const login = plan.withUsers ? ". If it has succeeded, log in with a restored user and password" : "";
     const result = await this.#start<{ restore: string; revision: string }>(
       "restore",
       { withUsers: plan.withUsers, fingerprint },
-      { what: "the restore", checkWith: listCommandText },
+      { what: "the restore", checkWith: listCommandText + login },
     );
     this.#report(plan, result, [
       safe(`Replaced the store. It continues at revision ${result.revision}.`),
