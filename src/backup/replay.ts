@@ -6,7 +6,7 @@ import { create } from "@bufbuild/protobuf";
 import { noKeys } from "../base/crypto/data-keys";
 import type { ReportProgress } from "../base/ports";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmRequestSchema } from "../proto/gen/etcd/rpc_pb";
-import { Generation } from "../state/database/generation";
+import { Generation, readStandby } from "../state/database/generation";
 import { StateMachine } from "../state/state-machine";
 import { encodePieces } from "../storage/encryption/sealed-file";
 import type { ImportCompression } from "../storage/etcd-files/import";
@@ -79,6 +79,14 @@ export function buildDatabase(
 ): Promise<Reached> {
   const { backup } = plan;
   const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
+  const replay = async (database: Database, repeats: number): Promise<Reached> => {
+    database.run("PRAGMA wal_autocheckpoint = 1000");
+    const state = await replayOnto(database, store, plan, step(1), observe, repeats);
+    const { revision, appliedIndex } = state;
+    state.close();
+    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
+    return { revision, appliedIndex };
+  };
   const build = async (repeats: number): Promise<Reached> => {
     const sha256 = await askAgain(
       store,
@@ -86,14 +94,10 @@ export function buildDatabase(
       () => importBackup(store, backup, path, step(0), compression),
       backup,
     );
-    if (plan.segments.length === 0) return { ...backup, sha256 };
     using database = openStateDatabase(path, store.localKeys);
-    database.run("PRAGMA wal_autocheckpoint = 1000");
-    const state = await replayOnto(database, store, plan, step(1), observe, repeats);
-    const { revision, appliedIndex } = state;
-    state.close();
-    database.run("PRAGMA wal_checkpoint(TRUNCATE)");
-    return { revision, appliedIndex };
+    const reached = plan.segments.length === 0 ? { ...backup, sha256 } : await replay(database, repeats);
+    if (suspendsPasswords(readStandby(database))) plan.onOutdatedPasswords?.();
+    return reached;
   };
   return explainingSpace(store, plan, dirname(path), async () => {
     for (let repeats = 0; ; repeats++) {
@@ -123,7 +127,6 @@ export async function replayOnto(
   if (plan.segments.length > 0) await new LogReplay(state, store, plan, observe, repeats).run(progress);
   requireSourceState(state, plan, store.destination);
   plan.onReplayed?.(state.standby.active?.confirmed?.untilMs);
-  if (suspendsPasswords(state.standby.record)) plan.onOutdatedPasswords?.();
   const { revision = state.revision } = plan.point;
   if (state.revision === revision) return state;
   const reason =

@@ -5,7 +5,7 @@
 import { hasOutdatedPasswords, type StandbyRecord } from "./record";
 
 export const outdatedPasswordsWarning =
-  "the standby may lack its source's latest passwords and revocations, so earlier ones are valid again; repeat recent password changes and revocations";
+  "the standby may lack its source's latest passwords and revocations, so wherever its users take effect, earlier ones are valid again, and new users have no password; repeat recent password changes and revocations";
 
 export function suspendsPasswords(record: StandbyRecord | undefined): boolean {
   return record?.role === "standby" && hasOutdatedPasswords(record.access);
