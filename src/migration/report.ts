@@ -64,7 +64,7 @@ export async function reportOn(
     rootPassword: rootPassword(from, to),
     setupFile:
       hasSetupFile && from.hasAccounts && !choice.isStandby
-        ? "the users and roles from the target's --apply-file are replaced too; to get them back, run keelson apply with that file after the cut-over"
+        ? "the users and roles from the target's --apply-file are replaced too; to get them back, run keelson apply with that file after the cut-over, which also sets the file's passwords"
         : undefined,
     backups: backupDestinations
       ? `the target keeps its schedule and its backups${choice.resets ? ", and starts a new series" : ""}; run keelson backup now after the cut-over`

@@ -8,7 +8,7 @@ import { MoveBatchSchema } from "../proto/gen/keelson/move_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { encodeInt64 } from "../proto/wire";
 import { encodeRecord, encodeTombstone } from "./mvcc/record";
-import { appliedFilesKind, restoredUsersName } from "./setup";
+import { replacedUsersKind, replacedUsersName } from "./setup";
 import { StateMachine } from "./state-machine";
 import { apply, bytes, compact, hashOf, put, rangeOf, remove } from "./test-support";
 
@@ -60,13 +60,13 @@ test("a history is imported in batches across a restart, and only then are write
 
 test.each([
   [standbyLevel - 1, []],
-  [standbyLevel, [restoredUsersName]],
+  [standbyLevel, [replacedUsersName]],
 ])("at feature level %i, an import of users leaves the records %j", (version, names) => {
   const state = open();
   const data = encoded({ fromRevision: 1n, revision: 1n, auth: { users: [{ name: bytes("ann") }] } });
   apply(state, { case: "moveIn", value: { source: 7n, data } }, 1, { version });
   expect(state.auth.userNames()).toEqual(["ann"]);
-  expect(state.namedRecords.namesOf(appliedFilesKind)).toEqual(names);
+  expect(state.namedRecords.namesOf(replacedUsersKind)).toEqual(names);
 });
 
 test("the last step may be repeated; other steps and those from another source are rejected", () => {

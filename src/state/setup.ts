@@ -1,5 +1,6 @@
 /** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
 import { Type } from "@sinclair/typebox";
+import { compareBytes } from "../base/bytes";
 import { revocationLevel, singleSignOnLevel, standbyLevel } from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
@@ -9,13 +10,8 @@ import type { NamedRecords } from "./database/named-records";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 
-/** The name of the record of `appliedFilesKind` that has the hashes. */
+/** The name of the only record of `appliedFilesKind`. */
 export const appliedFilesName = "members";
-/**
- * An empty record of that kind, from feature level 8 on. It exists from when a restore, a migration or a standby replaces
- * the users until a whole file takes effect.
- */
-export const restoredUsersName = "restored-users";
 
 /** For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline. */
 export const appliedFilesKind = declareRecords({
@@ -25,6 +21,17 @@ export const appliedFilesKind = declareRecords({
   // A cluster that is restored from a backup applies its file again.
   rebase: "drop",
   export: "keep",
+});
+
+/** The name of the only record of `replacedUsersKind`. */
+export const replacedUsersName = "setup";
+
+/** An empty record. It exists from when a restore, a migration or a standby replaces the users until a file takes effect. */
+export const replacedUsersKind = declareRecords({
+  id: "replaced-users",
+  codec: jsonCodec(Type.Object({})),
+  fromLevel: standbyLevel,
+  ...clusterFates,
 });
 
 /** The name of the only record of `grantedAccessKind`. */
@@ -83,7 +90,7 @@ export function noteRestoredUsers(
   level: number,
 ): void {
   records.remove(appliedFilesKind, appliedFilesName);
-  if (level >= standbyLevel) records.put(appliedFilesKind, restoredUsersName, {});
+  if (level >= standbyLevel) noteReplacedUsers(records);
   records.removeAll(baselineKind);
   for (const { name, value } of ofSnapshot.list(baselineKind)) records.put(baselineKind, name, value);
   const [now, then] = [records, ofSnapshot].map(
@@ -94,20 +101,29 @@ export function noteRestoredUsers(
   records.put(grantedAccessKind, grantedAccessName, { ...now, dropped: [...dropped].slice(0, droppedMax) });
 }
 
-/** Users from another cluster owe nothing to the setup file, so the records about it no longer describe them. */
+/**
+ * The cluster takes over the users of another one, so the setup file no longer counts as applied. The baseline stays: what
+ * the file has listed, but the other cluster lacks, counts as removed outside the file.
+ */
 export function noteImportedUsers(records: NamedRecords): void {
-  for (const kind of [appliedFilesKind, baselineKind, grantedAccessKind]) records.removeAll(kind);
-  records.put(appliedFilesKind, restoredUsersName, {});
+  records.remove(appliedFilesKind, appliedFilesName);
+  noteReplacedUsers(records);
+}
+
+export function noteReplacedUsers(records: NamedRecords): void {
+  if (records.get(replacedUsersKind, replacedUsersName) === undefined)
+    records.put(replacedUsersKind, replacedUsersName, {});
 }
 
 interface SetupContext {
   readonly store: MvccStore;
   readonly auth: AuthTable;
   readonly namedRecords: NamedRecords;
+  readonly standby: { endSuspension(user: string): void };
 }
 
 export function applySetup(
-  { store, auth, namedRecords }: SetupContext,
+  { store, auth, namedRecords, standby }: SetupContext,
   setup: SetupChange,
   level: number,
   atMs: number,
@@ -118,6 +134,11 @@ export function applySetup(
   const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
   if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
   for (const record of setup.records) namedRecords.apply(record);
+  for (const user of setup.users) {
+    const name = Buffer.from(user.name).toString();
+    const before = auth.user(name)?.password;
+    if (before === undefined || compareBytes(before, user.password) !== 0) standby.endSuspension(name);
+  }
   auth.applySetup(setup);
   if (level >= revocationLevel) for (const name of setup.deletedUsers) auth.generations.advance(name, atMs);
   // Logins notice a changed password by themselves, but only this result ends them when authentication is disabled.

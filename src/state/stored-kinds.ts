@@ -34,7 +34,7 @@ import { restoreKind } from "./restore/restores";
 import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
 import { protectedKind } from "./safeguards/protected-prefixes";
 import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records";
-import { appliedFilesKind, baselineKind, grantedAccessKind } from "./setup";
+import { appliedFilesKind, baselineKind, grantedAccessKind, replacedUsersKind } from "./setup";
 import { delaysKind } from "./standby/delays";
 import { standbyKind } from "./standby/record";
 
@@ -75,6 +75,7 @@ export const storedKinds = new Catalog([
   recordRowKind,
   recordVersionKind,
   resetIndexKind,
+  replacedUsersKind,
   restoreKind,
   roleKind,
   rollbackKind,

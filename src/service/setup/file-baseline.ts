@@ -61,6 +61,7 @@ export class FileBaseline {
     plan.absentUsers = possiblyAbsentUsers;
     const usersWithListedPassword = new Set<string>();
     for (const [name, facts] of await this.#comparePasswords(plan)) {
+      if (this.#merge.isCopied({ kind: "user", name })) continue;
       if (keepsReplacedPassword(facts)) plan.keptPasswords.add(name);
       else if (!possiblyAbsentUsers.has(name))
         usersWithListedPassword.add(objectIdOf({ kind: "user", name }));
@@ -90,7 +91,7 @@ export class FileBaseline {
     for (const { name, password } of this.setup.users ?? []) {
       const user = { kind: "user", name };
       const stored = this.member.state.auth.user(name)?.password;
-      if (stored === undefined) continue;
+      if (stored === undefined || this.#merge.isCopied(user)) continue;
       if (Buffer.from(stored).toString() === this.#baseline.get(objectIdOf(user))?.password) continue;
       const isListed =
         password === undefined ? stored.length === 0 : await passwords.matches(password, stored);

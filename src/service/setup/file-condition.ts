@@ -82,6 +82,10 @@ export const notReadRecently: Condition = notChecked(
   "The setup file was applied, but has not been read recently.",
 );
 export const applied: Condition = verified(name, "The setup file is applied.");
+export const appliedOnStandby: Condition = verified(
+  name,
+  "The setup file is applied, except for the users and roles, which are the source's.",
+);
 
 /** Tells root what the recommended `keelson apply` would bring back. */
 export function withBroughtBack(condition: Condition, items: readonly string[]): Condition {

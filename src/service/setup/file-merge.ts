@@ -38,6 +38,7 @@ import type { SetupObject } from "./section";
 import type { Wanted as ListedIssuer } from "./sections/issuers";
 import { declarationOf, permissionOf } from "./sections/roles";
 import type { Setup } from "./setup";
+import { copiedUsersOf, isCopied } from "./standby";
 
 type Roles = NonNullable<Setup["roles"]>;
 type Users = NonNullable<Setup["users"]>;
@@ -66,7 +67,7 @@ export class FileMerge {
   readonly listed = new Map<string, BaselineEntry>();
   /** By object id, the grants that the cluster has before the file is applied, but not afterwards. */
   readonly revoked = new Map<string, Set<string>>();
-  /** Users that may not exist: deleted users that the file still lists, and the users of issuer rules added outside the file. */
+  /** Users that may not exist: deleted or copied users that the file lists, and the users of issuer rules added outside the file. */
   readonly possiblyAbsentUsers = new Set<string>();
   #hashCount = 0;
 
@@ -76,12 +77,18 @@ export class FileMerge {
     private readonly baseline: Baseline,
   ) {}
 
+  /** A standby's copied objects are noted as {@link listed}, but neither compared nor changed. */
+  isCopied(object: SetupObject): boolean {
+    return isCopied(object, copiedUsersOf(this.member.state), this.setup);
+  }
+
   /** Returns the setup without the removed access. Passwords are not compared, because that is slow. */
   async run(): Promise<Setup> {
     const roles = await this.#mergeRoles();
     const users = await this.#mergeUsers(roles);
     const issuers = await this.#mergeIssuers();
-    return { ...this.setup, roles, users, issuers, ...this.#mergeAuthentication() };
+    const { authentication: _listed, ...others } = this.setup;
+    return { ...others, roles, users, issuers, ...this.#mergeAuthentication() };
   }
 
   readonly #accessOfRole = (name: string): Access => {
@@ -185,20 +192,22 @@ export class FileMerge {
     return { ...issuer, ...Object.fromEntries(replaced.map((setting) => [setting, stored[setting]])) };
   }
 
-  /** Returns the value that overrides the file's, if there is one. */
+  /** Returns the setting to apply, if any. */
   #mergeAuthentication(): Pick<Setup, "authentication"> {
     const inFile = this.setup.authentication;
     const id = objectIdOf({ kind: "authentication" });
     this.noteListed(id, { grants: inFile === false ? authenticationOffId : "" });
     // Record `authentication: false` as revoked when the file omits it, so that a later edit can set it again.
     this.revoked.set(id, new Set([authenticationOffId]));
+    if (inFile === undefined || this.isCopied({ kind: "authentication" })) return {};
     const isEnabled = this.member.state.auth.enabled;
-    if (!keepsAuthentication({ inFile, isEnabled, entry: this.baseline.get(id) })) return {};
+    if (!keepsAuthentication({ inFile, isEnabled, entry: this.baseline.get(id) }))
+      return { authentication: inFile };
     this.withheld.push('"authentication: false"');
     return { authentication: true };
   }
 
-  /** Returns the grants that the object should have, or undefined if it stays deleted. */
+  /** Returns the grants that the object should have, or undefined if it stays deleted or is copied. */
   async #mergeObject<Grant>(
     object: Required<SetupObject>,
     kind: GrantKind<Grant>,
@@ -209,6 +218,7 @@ export class FileMerge {
     const knownIds = this.#knownValues(id).union(this.#knownValues(storedId));
     const inFile = await this.#identify(grants.inFile, kind);
     this.noteListed(id, { grants: inFile.map((one) => one.id).join("") });
+    if (this.isCopied(object)) return undefined;
 
     const action = chooseObjectAction({
       isKnown: knownIds.has(existence) || grants.wasDeleted === true,

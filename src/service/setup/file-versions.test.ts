@@ -1,5 +1,4 @@
 /** Which version of the setup file is in effect after edits, reverts and restarts of simulated members. */
-import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { pick, shuffled } from "../../../test/faults/everything/draw";
 import type { Node } from "../../../test/sim/cluster";
@@ -9,30 +8,16 @@ import { thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { hex16 } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
-import { MoveBatch_AuthSchema, MoveBatchSchema, MoveInRequestSchema } from "../../proto/gen/keelson/move_pb";
-import { StandbyChangeSchema } from "../../proto/gen/keelson/command_pb";
-import { afterRemoval, forcedContext, type Lineage } from "../../state/lineage";
-import { appliedFilesKind, appliedFilesName, restoredUsersName } from "../../state/setup";
+import { afterRemoval, forcedContext } from "../../state/lineage";
+import { appliedFilesKind, appliedFilesName, replacedUsersKind, replacedUsersName } from "../../state/setup";
 import { hashPassword } from "../auth/passwords";
-import type { Plan } from "./section";
 import type { Setup } from "./setup";
-import { Scene, setupWith, validated } from "./test-support";
+import { expectStatus, issuerWith, Scene, setupWith, startWithLineage, validated } from "./test-support";
 
 async function startedWith(setup: Setup): Promise<[Scene, Node, Node, Node]> {
   const scene = new Scene();
   await scene.settle(Promise.all(scene.cluster.running().map((member) => scene.start(member, setup))));
   return [scene, ...(scene.cluster.nodes as [Node, Node, Node])];
-}
-
-/** Waits until the member's condition, as root sees it, contains `part`. */
-async function expectStatus(scene: Scene, { member }: Node, part: string): Promise<void> {
-  const status = (): string => {
-    const found = member!.conditions.list().find(({ name }) => name === "setup-file")!;
-    const { text, remedy = "" } = found.forRoot ?? found;
-    return `${found.advisory ? "warning" : found.state}: ${text} ${remedy}`;
-  };
-  for (let step = 0; step < 500 && !status().includes(part); step++) await scene.settle(Bun.sleep(1));
-  expect(status()).toContain(part);
 }
 
 const pending = (scene: Scene, setup: Setup) => scene.apply(setup, { dryRun: true });
@@ -152,12 +137,6 @@ test("files that release 0.6.0 has recorded with different hashes count as equal
   expect(await scene.hasRootPassword("two")).toBe(true);
 });
 
-/** Each rule is written as GROUP:USER. */
-function issuerWith(rules: string, name = "corp"): NonNullable<Setup["issuers"]>[number] {
-  const listed = rules.split(" ").map((one) => ({ group: one[0]!, user: one.slice(2) }));
-  return { name, url: "https://login.example.com", audience: "keelson", rules: listed };
-}
-
 describe("if no member has the version in effect, as after a recovery", () => {
   const withRules = (rules: string) => setupWith("one", { issuers: [issuerWith(rules)] });
   const withRecipients = (...recipients: string[]) =>
@@ -213,7 +192,7 @@ describe("if no member has the version in effect, as after a recovery", () => {
       scene
         .service(scene.member)
         .commit({ dryRun: false, prune: false }, new PlainCall(thisMember), async (plan) =>
-          plan.record(appliedFilesKind, restoredUsersName, {}),
+          plan.record(replacedUsersKind, replacedUsersName, {}),
         ),
     );
     await scene.restart(m2, setupWith("one"));
@@ -250,16 +229,6 @@ describe("if no member has the version in effect, as after a recovery", () => {
   });
 });
 
-async function startWithLineage(
-  scene: Scene,
-  { member }: Node,
-  lineage: Lineage | undefined,
-  setup: Setup,
-): Promise<void> {
-  Object.defineProperty(member!.state, "lineage", { value: lineage });
-  await scene.settle(scene.start(member!, setup));
-}
-
 test.each([
   ["is applied after a forced recovery", undefined, "verified"],
   ["waits if that followed a restore", { ancestors: [], starts: [{ revision: 1, atMs: 1 }] }, "failed"],
@@ -269,89 +238,6 @@ test.each([
   await scene.apply({ users: [{ name: "old", noPassword: true }] });
   await startWithLineage(scene, m1, afterRemoval(before, forcedContext(2), 2), setupWith("one"));
   await expectStatus(scene, m1, status);
-});
-
-describe("after the users of a source have replaced those of the file", () => {
-  const [root] = setupWith("one").users!;
-  const authOf = async (password: string) =>
-    create(MoveBatch_AuthSchema, {
-      enabled: true,
-      users: [
-        {
-          name: Buffer.from("root"),
-          password: Buffer.from(await hashPassword(password, 4)),
-          roles: ["root"],
-        },
-      ],
-      roles: [{ name: Buffer.from("root") }],
-    });
-
-  async function migrate(scene: Scene, password: string): Promise<void> {
-    const batch = { fromRevision: 1n, revision: 1n, isLast: true, auth: await authOf(password) };
-    const data = toBinary(MoveBatchSchema, create(MoveBatchSchema, batch));
-    await scene.settle(
-      scene.member.propose({ case: "moveIn", value: create(MoveInRequestSchema, { source: 7n, data }) }),
-    );
-  }
-
-  async function failOver(scene: Scene, password: string): Promise<void> {
-    const send = (change: NonNullable<MessageInitShape<typeof StandbyChangeSchema>["change"]>) =>
-      scene.settle(scene.member.propose({ case: "standby", value: create(StandbyChangeSchema, { change }) }));
-    const access = { version: "1", revision: 1, isEnabled: true, hasUsers: true, verifiedUsers: [] };
-    await send({
-      case: "findings",
-      value: { json: JSON.stringify({ access }), auth: await authOf(password) },
-    });
-    await send({ case: "confirmedUntilMs", value: 1n });
-    await scene.settle(scene.member.pause(2_000));
-    for (const node of scene.cluster.nodes) await expectStatus(scene, node, "verified");
-    await send({ case: "takeOver", value: { run: "a" } });
-    await send({ case: "release", value: { run: "a", revision: 100n } });
-    expect(scene.member.state.standby.record?.role).toBe("promoted");
-    await scene.settle(scene.member.pause(2_000));
-  }
-
-  describe.each(["a migration", "a failover"])("in %s", (event) => {
-    async function replaced(file: Setup, password: string): Promise<[Scene, Node]> {
-      const scene = new Scene();
-      const begin = create(StandbyChangeSchema, { change: { case: "begin", value: true } });
-      if (event === "a failover") await scene.settle(scene.member.propose({ case: "standby", value: begin }));
-      await scene.settle(Promise.all(scene.cluster.running().map((member) => scene.start(member, file))));
-      await (event === "a failover" ? failOver : migrate)(scene, password);
-      return [scene, scene.cluster.nodes[0]!];
-    }
-
-    test("a file that differs from them waits for keelson apply, even if it is edited", async () => {
-      const [scene, m1] = await replaced(setupWith("one"), "source");
-      await expectStatus(scene, m1, "The file would change restored or copied access");
-      const edited = setupWith("one", { protectedPrefixes: ["edit/"] });
-      await scene.restart(m1, edited);
-      expect(scene.member.state.auth.userNames()).toEqual(["root"]);
-      expect(await scene.hasRootPassword("source")).toBe(true);
-      await scene.apply(edited);
-      await expectStatus(scene, m1, "verified");
-    });
-
-    test("such a file also waits after a recovery", async () => {
-      const [scene, m1] = await replaced(setupWith("one"), "source");
-      await scene.forgetVersions();
-      // A recovery also drops this record, and leaves a lineage.
-      const drop = async (plan: Plan) => plan.record(appliedFilesKind, restoredUsersName, undefined);
-      await scene.settle(
-        scene.service(scene.member).commit({ dryRun: false, prune: false }, new PlainCall(thisMember), drop),
-      );
-      await startWithLineage(scene, m1, { ancestors: [{ series: "old" }] }, setupWith("one"));
-      await expectStatus(scene, m1, "The file would change restored or copied access");
-    });
-
-    test("a file that matches them takes effect, and so does its next edit", async () => {
-      const [scene, m1] = await replaced({ users: [root!], authentication: true }, "one");
-      await scene.settle(scene.member.pause(2_000));
-      await expectStatus(scene, m1, "verified");
-      await scene.restart(m1, setupWith("two"));
-      expect(await pending(scene, setupWith("two"))).toEqual([]);
-    });
-  });
 });
 
 /** Draws from few values, so that different files often share some, and values come back. */

@@ -9,9 +9,8 @@ import {
   appliedFilesKind,
   appliedFilesName,
   baselineKind,
-  grantedAccessKind,
-  grantedAccessName,
-  restoredUsersName,
+  replacedUsersKind,
+  replacedUsersName,
 } from "../../state/setup";
 import { FileBaseline } from "./file-baseline";
 import { listsEarlierRecipients } from "./rules/outdated";
@@ -19,6 +18,7 @@ import { reasonToWait } from "./rules/restored";
 import type { FileFacts } from "./rules/versions";
 import { Plan } from "./section";
 import { planSetup, type Setup } from "./setup";
+import { copiedUsersOf } from "./standby";
 
 type Host = MemberWith<"state">;
 
@@ -31,11 +31,7 @@ export class FileVersions {
   readonly #recordVersion: number;
   readonly #id: string;
 
-  /** @param isPartial Whether the setups passed to the methods are only the part of a file that a standby applies. */
-  constructor(
-    private readonly member: Host,
-    private readonly isPartial = false,
-  ) {
+  constructor(private readonly member: Host) {
     const record = member.state.namedRecords.get(appliedFilesKind, appliedFilesName);
     this.#stored = record?.value ?? {};
     this.#recordVersion = record?.version ?? 0;
@@ -64,11 +60,6 @@ export class FileVersions {
       .toSorted();
   }
 
-  /** A standby's part does not count: it takes effect without being compared with the source's users. */
-  get #isFirstSinceReplacement(): boolean {
-    return !this.isPartial && awaitsWholeFile(this.member);
-  }
-
   #isUpToDate(id: string): boolean {
     return id in this.#stored && this.#stored[id] === this.#stored[inEffectKey];
   }
@@ -87,9 +78,9 @@ export class FileVersions {
       wasUpToDate: this.#isUpToDate(this.#id),
       isOutdated,
       undoesRestore:
-        (inEffect === undefined || this.#isFirstSinceReplacement) &&
+        inEffect === undefined &&
         !isOutdated &&
-        (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan, this.isPartial))),
+        (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan))),
       lacksAuthentication: lacksAuthentication(setup, this.member),
     };
   }
@@ -114,8 +105,8 @@ export class FileVersions {
     const hasChanged = Object.entries(value).some(([key, one]) => this.#stored[key] !== one);
     if (takesEffect || hasChanged)
       plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
-    if (this.#isFirstSinceReplacement && (takesEffect || equal.includes(this.#stored[inEffectKey] ?? "")))
-      plan.record(appliedFilesKind, restoredUsersName, undefined);
+    if (takesEffect && hasUncomparedUsers(this.member))
+      plan.record(replacedUsersKind, replacedUsersName, undefined);
   }
 
   /** The stored hashes of files with this content. That of the version in effect comes first. */
@@ -142,33 +133,27 @@ export function hasOwnUsers({ state: { auth } }: Host): boolean {
   return auth.userNames().some((name) => name !== rootName || auth.user(name)!.password.length > 0);
 }
 
-function awaitsWholeFile({ state: { namedRecords } }: Host): boolean {
-  return namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined;
+/** Whether the users were replaced, and no file has been compared with them. A standby leaves that to its promotion. */
+function hasUncomparedUsers({ state }: Host): boolean {
+  const isReplaced = state.namedRecords.get(replacedUsersKind, replacedUsersName) !== undefined;
+  return isReplaced && copiedUsersOf(state) === "none";
 }
 
 function hasRestoredUsers(member: Host): boolean {
-  if (awaitsWholeFile(member)) return true;
-  const { namedRecords, standby } = member.state;
-  // A recovery drops that record, but keeps the baseline of a standby's part, which lists none of the source's users.
-  const listed = namedRecords.get(grantedAccessKind, grantedAccessName)?.value.listed ?? [];
-  if (standby.record?.access?.hasUsers === true && listed.length === 0) return true;
+  if (hasUncomparedUsers(member)) return true;
   // Below feature level 8, only the restore's own record shows it, until that is deleted.
-  return storedRestores(namedRecords).some(
+  return storedRestores(member.state.namedRecords).some(
     ({ restore }) => restore.withUsers && restore.done !== undefined && restore.reset === undefined,
   );
 }
 
 /** Plans the file without committing it. */
-async function undoesRestore(
-  setup: Setup,
-  { member, passwords, keptPasswords }: Plan,
-  isPartial: boolean,
-): Promise<boolean> {
+async function undoesRestore(setup: Setup, { member, passwords, keptPasswords }: Plan): Promise<boolean> {
   const { namedRecords, lineage } = member.state;
   const isReason = reasonToWait({
     hasBaseline: namedRecords.count(baselineKind) > 0,
     isRecovered: lineage !== undefined && lineage.isOnlyForced !== true,
-    hasRestoredUsers: !isPartial && hasRestoredUsers(member),
+    hasRestoredUsers: hasRestoredUsers(member),
     hasOwnUsers: hasOwnUsers(member),
   });
   if (isReason === undefined) return false;

@@ -17,6 +17,7 @@ import { type Change, Plan, type SetupObject } from "./section";
 import { scheduleOf } from "./sections/backup";
 import { issuersLevel } from "./sections/issuers";
 import { planSetup, type Setup } from "./setup";
+import { copiedUsersOf } from "./standby";
 
 /** How often the plan is computed if others keep changing users, roles or records at the same time. */
 const attemptsMax = 10;
@@ -81,9 +82,11 @@ export class SetupService {
       await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);
       const plan = new Plan(member, passwords, prune);
+      const copiedUsers = copiedUsersOf(member.state);
       await fill(plan);
       // Hashing takes time, during which the plan may have seen two different states.
       if (member.state.auth.revision !== plan.command.ifAuthRevision) continue;
+      if (copiedUsersOf(member.state) !== copiedUsers) continue;
       const outcome = { changes: plan.changes, unlisted: plan.unlisted };
       const isEmpty = plan.changes.length === 0 && plan.command.records.length === 0;
       if (dryRun || isEmpty) return outcome;

@@ -1,22 +1,21 @@
-/** The part of a setup file that a standby applies. The rest waits for the promotion. */
+/** Which objects of a setup file a standby copies from its source. The file changes only the others. */
 import { rootName } from "../../state/auth/auth-table";
-import type { StandbyRecord } from "../../state/standby/record";
+import type { StateMachine } from "../../state/state-machine";
+import type { SetupObject } from "./section";
 import type { Setup } from "./setup";
 
-/** Which users come from a standby's source. If that has authentication disabled, root is the standby's own. */
+/** Which users come from a standby's source. If that has authentication disabled, root may be the standby's own. */
 export type CopiedUsers = "none" | "all-but-root" | "all";
 
-export function copiedUsersOf(standby: StandbyRecord | undefined): CopiedUsers {
-  if (standby?.access?.hasUsers !== true) return "none";
-  return standby.access.isEnabled ? "all" : "all-but-root";
+export function copiedUsersOf({ standby }: Pick<StateMachine, "standby">): CopiedUsers {
+  const access = standby.active?.access;
+  if (access?.hasUsers !== true) return "none";
+  return access.isEnabled ? "all" : "all-but-root";
 }
 
-/** Issuers and the quotas of users wait too, because they name users. */
-export function applicablePart(setup: Setup, copied: CopiedUsers): Setup {
-  if (copied === "none") return setup;
-  const { users, roles: _roles, issuers: _issuers, authentication, quotas, ...rest } = setup;
-  const part = { ...rest, ...(quotas && { quotas: quotas.filter(({ user }) => user === undefined) }) };
-  if (copied === "all" || authentication !== true) return part;
-  const root = users?.find(({ name }) => name === rootName);
-  return { ...part, authentication, ...(root && { users: [{ ...root, roles: [rootName] }] }) };
+export function isCopied({ kind, name }: SetupObject, copied: CopiedUsers, file: Setup): boolean {
+  if (copied === "none") return false;
+  const hasOwnRoot = copied === "all-but-root" && file.authentication === true;
+  if (kind === "authentication" || (kind === "user" && name === rootName)) return !hasOwnRoot;
+  return kind === "user" || kind === "role";
 }

@@ -36,7 +36,7 @@ import type { Change, Plan } from "./section";
 import { planFileBackup } from "./sections/backup";
 import { type Setup, applyFileWarnings, unknownPassword } from "./setup";
 import type { SetupService } from "./setup-service";
-import { applicablePart, type CopiedUsers, copiedUsersOf } from "./standby";
+import { copiedUsersOf } from "./standby";
 
 type Host = MemberWith<"cluster" | "conditions" | "state">;
 
@@ -74,8 +74,6 @@ interface Attempt {
 }
 
 export class StartupApply {
-  /** On a standby, these have only the part of the file that applies before the promotion. */
-  private parts: StartupParts & { readonly copiedUsers: CopiedUsers };
   /** Whether the file from the start has been dealt with, even if it has to wait for a rollout. */
   #isSettled = false;
   /** The version of the file that is recorded as this member's. */
@@ -99,8 +97,7 @@ export class StartupApply {
   #matchedAt: number | undefined;
 
   /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
-  constructor(private readonly given: StartupParts) {
-    const parts = (this.parts = this.#applicableParts());
+  constructor(private readonly parts: StartupParts) {
     for (const text of applyFileWarnings(parts.setup)) parts.log.warn(text, { file: parts.path });
     this.#passwords = parts.service.newPasswordHashes({
       get canceled() {
@@ -125,38 +122,6 @@ export class StartupApply {
       waiting();
       await member.pause(pollMs);
     }
-  }
-
-  /** Prefers the file on disk, so that a promotion does not create users that were removed from it since the start. */
-  #applicableParts(current?: Setup): StartupApply["parts"] {
-    const { member, onDisk } = this.given;
-    const isUsable =
-      current !== undefined && !current.users?.some(({ password }) => password === unknownPassword);
-    const setup = isUsable ? current : this.given.setup;
-    const copiedUsers = copiedUsersOf(member.state.standby.active);
-    return {
-      ...this.given,
-      copiedUsers,
-      setup: applicablePart(setup, copiedUsers),
-      onDisk() {
-        const file = onDisk();
-        return file?.setup ? { setup: applicablePart(file.setup, copiedUsers) } : file;
-      },
-    };
-  }
-
-  /** When another part of the file becomes applicable, this proceeds as if the member had restarted with it. */
-  #followStandby(): void {
-    if (copiedUsersOf(this.parts.member.state.standby.active) === this.parts.copiedUsers) return;
-    this.parts = this.#applicableParts(this.given.onDisk()?.setup);
-    this.#isSettled = false;
-    this.#applied = undefined;
-    this.#unapplied = conditions.beingApplied;
-  }
-
-  /** A promotion may overtake a plan, so this asks what the file was reduced to, and not what the cluster is now. */
-  #versions(): FileVersions {
-    return new FileVersions(this.parts.member, this.parts.copiedUsers !== "none");
   }
 
   #startFacts(): StartFacts {
@@ -201,13 +166,13 @@ export class StartupApply {
       ]);
     if (hasOtherRecipients) return conditions.withBroughtBack(conditions.recipientsNotInEffect, passwords);
     if (this.#otherPasswords !== "") return conditions.passwordsNotInEffect(this.#otherPasswords);
-    return file === undefined ? conditions.notReadRecently : conditions.applied;
+    if (file === undefined) return conditions.notReadRecently;
+    return copiedUsersOf(member.state) === "none" ? conditions.applied : conditions.appliedOnStandby;
   }
 
   async #run(): Promise<void> {
     const { member, log } = this.parts;
     for (; !member.stopping; await member.pause(retryMs)) {
-      this.#followStandby();
       const isRejectedAndEdited = this.#unapplied.state === "failed" && this.#fileToCompare() !== undefined;
       if (attemptsFile({ ...this.#startFacts(), isRejectedAndEdited })) await this.#apply();
       try {
@@ -231,12 +196,12 @@ export class StartupApply {
   }
 
   async #apply(): Promise<void> {
-    const { setup } = this.parts;
+    const { member, setup } = this.parts;
     try {
       let attempt!: Attempt;
       let broughtBack: string[] = [];
       const { changes } = await this.#commit(async (plan) => {
-        const versions = this.#versions();
+        const versions = new FileVersions(member);
         const facts = await versions.factsOf(setup, plan);
         const action = chooseAction(facts);
         attempt = { facts, action, warnings: await planAction(action, setup, versions, plan) };
@@ -323,7 +288,7 @@ export class StartupApply {
     const version = member.state.namedRecords.versionOf(appliedFilesKind, appliedFilesName);
     if (applied === undefined || this.#matchedAt === version || !new FileVersions(member).isBehind) return;
     await this.#commit(async (plan) => {
-      const versions = this.#versions();
+      const versions = new FileVersions(member);
       const { isUnchanged, isInEffect } = await versions.factsOf(applied, plan);
       if (isUnchanged && isInEffect) await versions.record(applied, plan, { takesEffect: false });
     });
@@ -336,7 +301,7 @@ export class StartupApply {
     const parts = namedRecords
       .namesOf(baselineKind)
       .map((name) => namedRecords.versionOf(baselineKind, name));
-    const versions = `${auth.enabled} ${auth.revision} ${parts.join()}`;
+    const versions = `${auth.enabled} ${auth.revision} ${copiedUsersOf(member.state)} ${parts.join()}`;
     if (this.#removed?.versions === versions && this.#removed.setup === setup) return;
     const baseline = new FileBaseline(member, setup);
     await baseline.compare();
@@ -367,7 +332,7 @@ export class StartupApply {
     const { member, path } = this.parts;
     const unread = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
     for (const { name } of unread) plan.keptPasswords.add(name);
-    const versions = this.#versions();
+    const versions = new FileVersions(member);
     const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
     await planAction(chooseTrialAction(file), setup, versions, plan);
     const trial = { hasChanges: plan.changes.length > 0, hasUnreadPassword: unread.length > 0 };

@@ -6,6 +6,7 @@ import { type Caller, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
+import type { Lineage } from "../../state/lineage";
 import { appliedFilesKind, appliedFilesName } from "../../state/setup";
 import { isPassword } from "../auth/passwords";
 import { changeText } from "./diff";
@@ -27,6 +28,12 @@ export const setupWith = (rootPassword: string, more: Setup = {}): Setup => ({
   ...more,
 });
 export const validated = (setup: Setup): Setup => readSetup(new Field(jsonSource, setup), undefined);
+
+/** Each rule is written as GROUP:USER. */
+export function issuerWith(rules: string, name = "corp"): NonNullable<Setup["issuers"]>[number] {
+  const listed = rules.split(" ").map((one) => ({ group: one[0]!, user: one.slice(2) }));
+  return { name, url: "https://login.example.com", audience: "keelson", rules: listed };
+}
 
 export class Scene {
   readonly audited: AuditEvent[] = [];
@@ -115,6 +122,32 @@ export class Scene {
     const { auth, namedRecords } = this.member.state;
     return `${auth.enabled} ${auth.revision} ${namedRecords.version}`;
   }
+}
+
+/** Waits until the member's condition, as root sees it, contains `part`. */
+export async function expectStatus(
+  scene: Scene,
+  { member }: Node,
+  part: string,
+  condition = "setup-file",
+): Promise<void> {
+  const status = (): string => {
+    const found = member!.conditions.list().find(({ name }) => name === condition)!;
+    const { text, remedy = "" } = found.forRoot ?? found;
+    return `${found.advisory ? "warning" : found.state}: ${text} ${remedy}`;
+  };
+  for (let step = 0; step < 500 && !status().includes(part); step++) await scene.settle(Bun.sleep(1));
+  expect(status()).toContain(part);
+}
+
+export async function startWithLineage(
+  scene: Scene,
+  { member }: Node,
+  lineage: Lineage | undefined,
+  setup: Setup,
+): Promise<void> {
+  Object.defineProperty(member!.state, "lineage", { value: lineage });
+  await scene.settle(scene.start(member!, setup));
 }
 
 interface ApplyOptions {

@@ -10,7 +10,8 @@ import { graftState } from "./graft";
 import { restoreKind } from "./restores";
 import { resetSourceId } from "../migration";
 import { Generation } from "../database/generation";
-import { appliedFilesKind, restoredUsersName } from "../setup";
+import { replacedUsersKind, replacedUsersName } from "../setup";
+import { rebaseState } from "./rebase";
 import { delaysKind } from "../standby/delays";
 import { StateMachine } from "../state-machine";
 import { apply, bytes, put } from "../test-support";
@@ -112,7 +113,7 @@ test.each([
   [standbyLevel, false, false],
   [standbyLevel - 1, true, false],
 ])(
-  "at level %i, a restore (with users: %p) leaves a record for --apply-file: %p",
+  "at level %i, a restore (with users: %p) leaves a record for --apply-file, which survives a recovery: %p",
   (featureLevel, withUsers, isLeft) => {
     const [snapshot, running] = [open(), open()];
     running.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
@@ -120,8 +121,15 @@ test.each([
     for (const state of [snapshot, running]) state.close();
     const entry = { restore: { ...restore, withUsers }, index: 3, term: 1, atMs: 1_000 };
     graftState(snapshot.database, running.database, entry);
+    rebaseState(snapshot.database, {
+      founders: [],
+      index: 1,
+      term: 1,
+      bumpRevision: 0,
+      markCompacted: false,
+    });
     const { namedRecords } = StateMachine.open(snapshot.database);
-    expect(namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined).toBe(isLeft);
+    expect(namedRecords.get(replacedUsersKind, replacedUsersName) !== undefined).toBe(isLeft);
   },
 );
 

@@ -10,7 +10,7 @@ import type {
 import { type MoveBatch, MoveBatchSchema, type StandbyRequest } from "../../proto/gen/keelson/move_pb";
 import { importAuth, isValidAuth, type MigrationContext } from "../migration";
 import type { ApplyResult } from "../results";
-import { appliedFilesKind, noteImportedUsers, restoredUsersName } from "../setup";
+import { noteImportedUsers, noteReplacedUsers } from "../setup";
 import { findingsCodec, type StandbyRecord, standbySourceId } from "./record";
 import { mayBecomeStandby } from "./rules";
 
@@ -82,16 +82,11 @@ function saveFindings(
 ): Outcome {
   const { standby, namedRecords } = context;
   if (auth !== undefined && !isValidAuth(auth)) return "badMove";
-  const hadUsers = standby.active?.access?.hasUsers === true;
   standby.update(findingsCodec.decode(json));
   if (auth === undefined) return undefined;
   importAuth(context, auth, level);
   context.auth.endLogins(context.auth.userNames().filter((name) => standby.isPasswordSuspended(name)));
-  // Later copies keep the records about the part of the setup file that a standby applies.
-  const isNoted = namedRecords.get(appliedFilesKind, restoredUsersName) !== undefined;
-  if (!hadUsers || !isNoted) noteImportedUsers(namedRecords);
-  // Without users from the source, the whole file applies.
-  if (standby.active?.access?.hasUsers !== true) namedRecords.remove(appliedFilesKind, restoredUsersName);
+  noteReplacedUsers(namedRecords);
   return create(MoveBatchSchema, { auth });
 }
 
@@ -110,12 +105,13 @@ function takeOver(
 
 /** Promotes the standby without its source. Clients may have seen later revisions there, so they must read again. */
 function release(
-  { standby, migration, store, times }: StandbyContext,
+  { standby, migration, namedRecords, store, times }: StandbyContext,
   { revision, snapshot }: StandbyChange_Release,
   nowMs: number,
 ): Outcome {
   const fromRevision = BigInt(store.revision);
   if (revision <= fromRevision) return "badMove";
+  if (standby.active?.access?.hasUsers === true) noteImportedUsers(namedRecords);
   standby.end("promoted", nowMs);
   standby.update({ releaseSnapshot: snapshot || undefined });
   migration.skipStep();

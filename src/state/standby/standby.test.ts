@@ -233,6 +233,19 @@ function snapshotOf({ state }: Cluster): string {
   return path;
 }
 
+test("a setup ends the suspension of the passwords that it sets on a stopped standby", () => {
+  const cluster = withUsers("1");
+  cluster.save({ divergence: "the source was wiped" });
+  const { auth, standby } = cluster.state;
+  const users = [
+    { name: bytes("app"), password: bytes("other hash") },
+    { name: bytes("new"), password: bytes("hash") },
+    { name: bytes("root"), password: bytes("hash"), roles: ["root", "web"] },
+  ];
+  expect(cluster.send({ case: "setup", value: { ifAuthRevision: auth.revision, users } })).toBe("applied");
+  expect(auth.userNames().filter((name) => standby.isPasswordSuspended(name))).toEqual(["root"]);
+});
+
 test("a release keeps suspended passwords, so that a failover locks nobody out", () => {
   const cluster = withUsers("1");
   expect(cluster.state.standby.isPasswordSuspended("app")).toBe(true);

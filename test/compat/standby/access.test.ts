@@ -9,9 +9,10 @@ import { runToEnd } from "../../tools/install";
 import { keelsonCommand, scratchDir, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { atOnce, bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
-import { contentsOf, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
+import { contentsOf, keelson, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
 import { startEtcdFrom } from "../../tools/etcd-restore";
 import { newSecureCluster, quickFlags } from "../../tools/secure-cluster";
+import { outdatedPasswordsWarning } from "../../../src/state/standby/outdated-passwords";
 import { EtcdDatabase } from "../../../src/storage/etcd-files/database";
 
 await ensureEtcd();
@@ -21,6 +22,18 @@ function fileWith(text: string): string {
   const path = join(scratchDir("standby"), "file.yaml");
   writeFileSync(path, text, { mode: 0o600 });
   return path;
+}
+
+/** The backup has no archived log, so nothing is replayed. */
+async function expectBackupsToWarn(stage: Stage, url: string): Promise<void> {
+  const [backups, folder] = [scratchDir("backups"), scratchDir("restored")];
+  const login = [`--endpoints=${url}`, "--user=root:secret"];
+  await keelson(stage, "backup", "schedule", "set", "--when=daily", `--to=${backups}`, ...login).output();
+  await keelson(stage, "backup", "now", ...login).output();
+  await keelson(stage, "snapshot", "fetch", backups, join(folder, "db")).says(outdatedPasswordsWarning);
+  await keelson(stage, "snapshot", "restore", backups, `--data-dir=${join(folder, "data")}`).says(
+    outdatedPasswordsWarning,
+  );
 }
 
 test.each(etcdReleases)(
@@ -75,10 +88,13 @@ test.each(etcdReleases)(
 
     // The next snapshot has to wait. etcd 3.4 does not reveal this change at all.
     await source.call("userChangePassword", { name: "ann", password: "newest" });
-    if (release !== "3.4") await becomes("password logins are suspended", "ann", "new");
+    if (release !== "3.4") {
+      await becomes("password logins are suspended", "ann", "new");
+      await expectBackupsToWarn(stage, standby.url);
+    }
     await stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce).result();
     expect(await readAs("ann", "newest")).toBe("accepted");
-    await untilCondition(standby.url, "setup-file", "has changes that are not applied", headers);
+    await untilCondition(standby.url, "setup-file", "lists access that was removed", headers);
     expect((await copy.call("userList", {})).users).not.toContain("local");
     await stage
       .start([...keelsonCommand(), "apply", "-f", setup, "--endpoints", standby.url, "--user=root:secret"])

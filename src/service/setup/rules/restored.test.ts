@@ -6,6 +6,7 @@ const changes: Record<string, Change> = {
   user: { action: "create", kind: "user", details: [] },
   password: { action: "update", kind: "user", details: [{ field: "password" }] },
   revocation: { action: "update", kind: "role", details: [{ field: "permission", before: "a" }] },
+  rootRole: { action: "create", kind: "role", name: "root", details: [] },
   prefix: { action: "create", kind: "protectedPrefix", details: [] },
 };
 const firstUse = { hasBaseline: false, isRecovered: false, hasRestoredUsers: false, hasOwnUsers: true };

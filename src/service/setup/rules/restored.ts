@@ -2,26 +2,29 @@
  * Checks whether a file would take something away from a restored cluster. A restore drops the version in effect, so an
  * unchanged or older file cannot be told from an edit. `versions.ts` lets such a file wait.
  */
+import { rootName } from "../../../state/auth/auth-table";
 import type { Change, Detail } from "../section";
 
 /**
  * Whether a planned change may make a client of the restored cluster fail. A recovery often needs new passwords, backup
  * destinations and authentication, so those do not count. `outdated.ts` checks them for earlier values.
  */
-export function takesAway({ action, kind, details }: Change): boolean {
+export function takesAway(change: Change): boolean {
+  const { action, kind, details } = change;
   if (kind === "prefixQuota" || kind === "userQuota") return true;
-  return isAccess({ kind }) && action !== "create" && (action === "delete" || !details.every(isAddition));
+  return isAccess(change) && action !== "create" && (action === "delete" || !details.every(isAddition));
 }
 
-export function isAccess({ kind }: Pick<Change, "kind">): boolean {
-  return kind === "role" || kind === "user" || kind === "issuer";
+/** The role root grants everything, whether or not it is stored, so a plan that creates it changes no access. */
+export function isAccess({ kind, name }: Pick<Change, "kind" | "name">): boolean {
+  return (kind === "role" && name !== rootName) || kind === "user" || kind === "issuer";
 }
 
 export interface RestoreFacts {
   readonly hasBaseline: boolean;
   /** The cluster was created from a backup or snapshot. */
   readonly isRecovered: boolean;
-  /** An online restore, a migration or a standby has replaced the users, so the baseline does not describe them. */
+  /** An online restore, a migration or a standby has replaced the users, so the baseline may not describe them. */
   readonly hasRestoredUsers: boolean;
   /** There are users other than a root user without a password. */
   readonly hasOwnUsers: boolean;

@@ -20,7 +20,7 @@ export interface FileFacts {
   readonly wasUpToDate: boolean;
   /** The file would undo a later one (`outdated.ts`). This is only examined if no member is up to date. */
   readonly isOutdated: boolean;
-  /** No whole file has taken effect since a restore or an import of users, and this one may undo that (`restored.ts`). */
+  /** No version is in effect after a restore or an import of users, and this file may undo that (`restored.ts`). */
   readonly undoesRestore: boolean;
   /** The roles, users and issuers that lack a known grant, and to which the file would add access (`grants.ts`). */
   readonly extendedAfterRemoval: readonly string[];
@@ -45,12 +45,10 @@ export function chooseAction(facts: FileFacts): FileAction {
   if (facts.isUnchanged) return "skip";
   // Applying only the rest could revoke a grant without adding its replacement, and lock its clients out.
   if (facts.extendedAfterRemoval.length > 0) return "wait";
-  // After a promotion, the version in effect is the part of the file that the standby has applied.
-  if (facts.undoesRestore) return "wait";
   // Fast-forward only: an edit is applied only if it was made to the version in effect.
   if (facts.upToDateMembers.length > 0) return facts.wasUpToDate ? "apply" : "wait";
   // No member has the version in effect, so a fast-forward is impossible. Check the file's content instead.
-  return facts.isOutdated ? "wait" : "apply";
+  return facts.isOutdated || facts.undoesRestore ? "wait" : "apply";
 }
 
 /**
@@ -58,8 +56,7 @@ export function chooseAction(facts: FileFacts): FileAction {
  * destinations of the original.
  */
 export function appliesOnlyBackup(facts: FileFacts): boolean {
-  const isBehind = facts.upToDateMembers.length > 0 && !facts.wasUpToDate;
-  return chooseAction(facts) === "wait" && facts.undoesRestore && !facts.isOutdated && !isBehind;
+  return chooseAction(facts) === "wait" && facts.undoesRestore && !facts.isOutdated;
 }
 
 /** The facts about a file that a running member compares with the cluster. `serving.ts` decides when it does that. */
