@@ -38,7 +38,7 @@ import type { SetupObject } from "./section";
 import type { Wanted as ListedIssuer } from "./sections/issuers";
 import { declarationOf, permissionOf } from "./sections/roles";
 import type { Setup } from "./setup";
-import { copiedUsersOf, isCopied } from "./standby";
+import { isCopied } from "./standby";
 
 type Roles = NonNullable<Setup["roles"]>;
 type Users = NonNullable<Setup["users"]>;
@@ -79,7 +79,7 @@ export class FileMerge {
 
   /** A standby's copied objects are noted as {@link listed}, but neither compared nor changed. */
   isCopied(object: SetupObject): boolean {
-    return isCopied(object, copiedUsersOf(this.member.state), this.setup);
+    return isCopied(object, this.member.state, this.setup);
   }
 
   /** Returns the setup without the removed access. Passwords are not compared, because that is slow. */
@@ -138,6 +138,8 @@ export class FileMerge {
       const rules = await this.#mergeRules(issuer, stored);
       const merged = this.#mergeSettings(issuer, stored);
       if (rules === undefined) continue;
+      // A standby may not have copied the source's users yet, and does not start to while it waits for its file.
+      if (this.member.state.standby.active) for (const { user } of rules) this.possiblyAbsentUsers.add(user);
       issuers.push({ ...merged, rules: rules.map(({ claim, value, user }) => ({ [claim]: value, user })) });
     }
     return issuers;

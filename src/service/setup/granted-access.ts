@@ -13,8 +13,9 @@ import type { StateMachine } from "../../state/state-machine";
 import { objectText } from "./diff";
 import type { Plan, SetupObject } from "./section";
 import type { Setup } from "./setup";
+import { isCopied } from "./standby";
 
-type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords">;
+type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords" | "standby">;
 type Granted = Required<SetupObject>;
 
 const conditionName = "setup-access";
@@ -123,7 +124,9 @@ export class GrantedAccess {
     const shown = left.slice(0, shownMax);
     const more = left.length > shownMax ? ` and ${left.length - shownMax} more` : "";
     const keepsIssuers = state.auth.issuers.length > left.filter(({ kind }) => kind === "issuer").length;
-    const commands = shown.map((one) => deleteCommand(one, keepsIssuers));
+    const commands = shown.map(
+      (one) => deleteCommand(one, keepsIssuers) + (isCopied(one, state, {}) ? " (on the source)" : ""),
+    );
     return {
       ...failed(conditionName, `${text}: ${counts.join(", ")}.`),
       // The file may have been meant only for the first start, or only for another member.

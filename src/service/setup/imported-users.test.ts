@@ -16,7 +16,7 @@ const withoutWeb = setupWith("one", { users: file.users!.slice(0, 1) });
 const unrelatedEdit = { protectedPrefixes: ["edit/"] };
 const otherGrants = { roles: [{ name: "web", permissions: [{ prefix: "shop/", access: "read" as const }] }] };
 
-/** The users and roles of a source that has authentication enabled, and matches this setup. */
+/** The users and roles of a source that matches this setup. Like many an etcd, it has not stored the role root. */
 async function authOf({ users = [], roles = [] }: Setup) {
   return create(MoveBatch_AuthSchema, {
     enabled: true,
@@ -27,7 +27,7 @@ async function authOf({ users = [], roles = [] }: Setup) {
         roles: granted,
       })),
     ),
-    roles: [{ name: "root" }, ...roles].map(({ name, permissions = [] }) => ({
+    roles: roles.map(({ name, permissions = [] }) => ({
       name: Buffer.from(name),
       keyPermission: permissions.map(permissionOf),
     })),
@@ -48,7 +48,13 @@ async function standbyOf(source: Setup, own: Setup): Promise<[Scene, Node]> {
   const scene = new Scene();
   await send(scene, { case: "begin", value: true });
   await startAll(scene, own);
-  const access = { version: "1", revision: 1, isEnabled: true, hasUsers: true, verifiedUsers: [] };
+  const access = {
+    version: "1",
+    revision: 1,
+    isEnabled: source.authentication,
+    hasUsers: true,
+    verifiedUsers: [],
+  };
   await send(scene, {
     case: "findings",
     value: { json: JSON.stringify({ access }), auth: await authOf(source) },
@@ -159,6 +165,17 @@ describe("on a standby", () => {
     expect(scene.member.state.auth.userNames()).toEqual(["root"]);
   });
 
+  test("a rule may name a user that has not been copied yet", async () => {
+    const [scene] = await standbyOf(file, { ...withoutWeb, issuers: [issuerWith("a:web")] });
+    expect(rulesIn(scene)).toEqual(["a:web"]);
+  });
+
+  test("the file sets the password of the standby's own root, even without `authentication: true`", async () => {
+    const [scene] = await standbyOf({ ...file, authentication: false }, file);
+    await rollOut(scene, { users: [{ name: "root", password: "two" }] });
+    expect(await scene.hasRootPassword("two")).toBe(true);
+  });
+
   test("an edit changes no user or role, before or after the promotion", async () => {
     const [scene, m1] = await standbyOf(file, file);
     const edited = setupWith("two", { roles: [...file.roles!, { name: "new" }], ...unrelatedEdit });
@@ -171,13 +188,16 @@ describe("on a standby", () => {
   });
 
   test.each([
-    ["a user", file, withoutWeb, "keelson ctl user delete web"],
-    ["an issuer", withRules("a:web"), file, "issuers: []"],
-  ])("%s that the file drops is reported, also after the promotion", async (_, earlier, later, remedy) => {
-    const [scene, m1] = await standbyOf(file, earlier);
-    await rollOut(scene, later);
-    await expectStatus(scene, m1, remedy, "setup-access");
-    await promote(scene);
-    await expectStatus(scene, m1, remedy, "setup-access");
-  });
+    ["a user", file, withoutWeb, "keelson ctl user delete web", " (on the source)"],
+    ["an issuer", withRules("a:web"), file, "issuers: []", ""],
+  ])(
+    "%s that the file drops is reported, also after the promotion",
+    async (_, earlier, later, remedy, where) => {
+      const [scene, m1] = await standbyOf(file, earlier);
+      await rollOut(scene, later);
+      await expectStatus(scene, m1, remedy + where, "setup-access");
+      await promote(scene);
+      await expectStatus(scene, m1, remedy, "setup-access");
+    },
+  );
 });

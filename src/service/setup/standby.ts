@@ -13,9 +13,14 @@ export function copiedUsersOf({ standby }: Pick<StateMachine, "standby">): Copie
   return access.isEnabled ? "all" : "all-but-root";
 }
 
-export function isCopied({ kind, name }: SetupObject, copied: CopiedUsers, file: Setup): boolean {
+export function isCopied(
+  { kind, name }: SetupObject,
+  state: Pick<StateMachine, "auth" | "standby">,
+  file: Setup,
+): boolean {
+  const copied = copiedUsersOf(state);
   if (copied === "none") return false;
-  const hasOwnRoot = copied === "all-but-root" && file.authentication === true;
+  const hasOwnRoot = copied === "all-but-root" && (state.auth.enabled || file.authentication === true);
   if (kind === "authentication" || (kind === "user" && name === rootName)) return !hasOwnRoot;
   return kind === "user" || kind === "role";
 }

@@ -15,6 +15,7 @@ import { broughtBackByCommand, listOf, planAction } from "./file-plan";
 import { FileVersions, lacksAuthentication } from "./file-versions";
 import { wouldDropAccess } from "./granted-access";
 import type { PasswordHashes } from "./password-hashes";
+import { onlyStoresRootRole } from "./rules/restored";
 import {
   attemptsFile,
   fileToCompare,
@@ -335,7 +336,10 @@ export class StartupApply {
     const versions = new FileVersions(member);
     const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
     await planAction(chooseTrialAction(file), setup, versions, plan);
-    const trial = { hasChanges: plan.changes.length > 0, hasUnreadPassword: unread.length > 0 };
+    const trial = {
+      hasChanges: !plan.changes.every(onlyStoresRootRole),
+      hasUnreadPassword: unread.length > 0,
+    };
     const recommendingCommand = async (condition: Condition): Promise<NotRecorded> =>
       new NotRecorded(conditions.withBroughtBack(condition, await broughtBackByCommand(setup, plan)));
     switch (judgeComparison(file, trial)) {

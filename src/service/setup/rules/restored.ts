@@ -15,9 +15,13 @@ export function takesAway(change: Change): boolean {
   return isAccess(change) && action !== "create" && (action === "delete" || !details.every(isAddition));
 }
 
-/** The role root grants everything, whether or not it is stored, so a plan that creates it changes no access. */
-export function isAccess({ kind, name }: Pick<Change, "kind" | "name">): boolean {
-  return (kind === "role" && name !== rootName) || kind === "user" || kind === "issuer";
+export function isAccess(change: Change): boolean {
+  return ["role", "user", "issuer"].includes(change.kind) && !onlyStoresRootRole(change);
+}
+
+/** The role root grants everything, whether or not it is stored, and an imported root user may lack the stored role. */
+export function onlyStoresRootRole({ action, kind, name, details }: Change): boolean {
+  return action === "create" && kind === "role" && name === rootName && details.length === 0;
 }
 
 export interface RestoreFacts {
