@@ -125,6 +125,18 @@ test.each([
   expect(await pending(scene, setupWith("two"))).toEqual([]);
 });
 
+test("an edit revokes access if release 0.5.0, which named no version in effect, has applied the file", async () => {
+  const [scene, m1] = await startedWith(setupWith("one"));
+  const { latest: _, ...ofMembers } = scene.member.state.namedRecords.get(
+    appliedFilesKind,
+    appliedFilesName,
+  )!.value;
+  await scene.rewriteVersions(ofMembers);
+  const edited = setupWith("one", { roles: [{ name: "web" }] });
+  await scene.restart(m1, edited);
+  expect(await pending(scene, edited)).toEqual([]);
+});
+
 test("files that release 0.6.0 has recorded with different hashes count as equal", async () => {
   const [scene, m1, m2, m3] = await startedWith(setupWith("one"));
   const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;

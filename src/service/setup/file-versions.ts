@@ -70,6 +70,8 @@ export class FileVersions {
     const { upToDateMembers } = this;
     const isOutdated = upToDateMembers.length === 0 && (await undoesLaterFile(setup, plan));
     const extendedAfterRemoval = await new FileBaseline(this.member, setup).extendedAfterRemoval();
+    // A restore drops the whole record. Releases up to 0.5.0 recorded the members' files, but no version in effect.
+    const mayFollowRestore = Object.keys(this.#stored).length === 0;
     return {
       extendedAfterRemoval,
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
@@ -78,7 +80,7 @@ export class FileVersions {
       wasUpToDate: this.#isUpToDate(this.#id),
       isOutdated,
       undoesRestore:
-        inEffect === undefined &&
+        mayFollowRestore &&
         !isOutdated &&
         (extendedAfterRemoval.length > 0 || (await undoesRestore(setup, plan))),
       lacksAuthentication: lacksAuthentication(setup, this.member),
