@@ -15,7 +15,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join, relative, resolve } from "node:path";
+import { basename, dirname, join, relative, resolve } from "node:path";
 import { buildExecutable } from "../test/tools/executable";
 import { isTestFile } from "../test/tools/suites";
 import { deploymentFiles, deploymentKinds } from "./deploy/files";
@@ -55,7 +55,7 @@ test("invalid flags produce a one-line error", async () => {
 });
 
 test("the checksum file matches the executable", () => {
-  expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  keelson\n`);
+  expect(readFileSync(`${executable}.sha256`, "utf8")).toBe(`${sum(executable)}  ${basename(executable)}\n`);
 });
 
 /** Replaces the previous copy, so that the path stays the same and all files get new times. */
