@@ -4,17 +4,8 @@ import { join } from "node:path";
 import { SmallDisk } from "../../faults/disks";
 import { isFullLevel } from "../../tools/level";
 import { keelsonCommand, scratchDir, startKeelson } from "../../tools/server";
-import {
-  atOnce,
-  enableAuth,
-  etcdReleases,
-  etcdStarter,
-  pairOf,
-  put,
-  quickEtcd,
-  Stage,
-  valuesOf,
-} from "./support";
+import { etcdReleases } from "./etcd-releases";
+import { atOnce, enableAuth, etcdStarter, pairOf, put, quickEtcd, Stage, valuesOf } from "./support";
 
 const lowLimit = { flags: ["--max-request-bytes=100000"] };
 

@@ -10,7 +10,8 @@ import { Store } from "../../../src/migration/store";
 import type { Display, Target } from "../../../src/migration/target";
 import type { EtcdRow } from "../../../src/storage/etcd-files/database";
 import { scratchDir, startKeelson } from "../../tools/server";
-import { bytes, etcdReleases, hashOf, put, Stage, valuesOf } from "./support";
+import { etcdReleases } from "./etcd-releases";
+import { bytes, hashOf, put, Stage, valuesOf } from "./support";
 
 const display: Display = { say() {}, during: (_line, work) => work(() => {}) };
 const options: LiveMigrationOptions = {

@@ -5,7 +5,8 @@ import { isFullLevel } from "../../tools/level";
 import { ensureReleased } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
-import { atOnce, bytes, discarding, etcdReleases, pairOf, put, quickEtcd, Stage, valuesOf } from "./support";
+import { etcdReleases } from "./etcd-releases";
+import { atOnce, bytes, discarding, pairOf, put, quickEtcd, Stage, valuesOf } from "./support";
 
 const resetting = ["--reset-target", "--yes", "--cut-over"];
 const addUser = (client: GrpcClient, name: string) =>

@@ -10,18 +10,8 @@ import { startEtcdFrom } from "../../tools/etcd-restore";
 import { runToEnd } from "../../tools/install";
 import { freePorts, scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
-import {
-  atOnce,
-  bytes,
-  discarding,
-  etcdReleases,
-  hashOf,
-  put,
-  quickEtcd,
-  Stage,
-  startWriters,
-  valuesOf,
-} from "./support";
+import { etcdReleases } from "./etcd-releases";
+import { atOnce, bytes, discarding, hashOf, put, quickEtcd, Stage, startWriters, valuesOf } from "./support";
 
 const root = { name: "root", password: "root-pw" };
 

@@ -3,7 +3,6 @@ import { GrpcClient, type Login } from "../../../src/client/grpc-client";
 import { allKeys } from "../../../src/migration/store";
 import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
 import { olderEtcdTools } from "../../tools/etcd";
-import { isFullLevel } from "../../tools/level";
 import { keelsonCommand, scratchDir, type Server, startEtcd } from "../../tools/server";
 import { until } from "../../tools/until";
 
@@ -72,14 +71,6 @@ export function etcdStarter(release: keyof typeof olderEtcdTools): typeof startE
   const executable = olderEtcdTools[release].ensure();
   return (options) => quickEtcd({ ...options, executable });
 }
-
-/** The releases that live migrations are tested with. CI has only the reference. */
-export const etcdReleases: (readonly [release: string, start: typeof startEtcd])[] = [
-  ...(isFullLevel ? (["3.4", "3.5", "3.6"] as const) : []).map(
-    (release) => [release, etcdStarter(release)] as const,
-  ),
-  ["3.7", quickEtcd],
-];
 
 /** A source and a target, with their clients and the command between them. */
 export async function pairOf(stage: Stage, source: Promise<Server>, target: Promise<Server>) {

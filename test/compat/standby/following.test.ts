@@ -9,7 +9,8 @@ import { untilCondition } from "../../tools/conditions";
 import { ensureReleased, testedReleases } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
-import { bytes, enableAuth, etcdReleases, put, quickEtcd, Stage } from "../migration/support";
+import { etcdReleases } from "../migration/etcd-releases";
+import { bytes, enableAuth, put, quickEtcd, Stage } from "../migration/support";
 import { RecordingProxy } from "./proxy";
 import {
   compactAll,
