@@ -77,7 +77,7 @@ export class FileMerge {
     private readonly baseline: Baseline,
   ) {}
 
-  /** A standby's copied objects are noted as {@link listed}, but neither compared nor changed. */
+  /** Whether a standby copies the object from its source. The merge adds it to {@link listed}, but does not change it. */
   isCopied(object: SetupObject): boolean {
     return isCopied(object, this.member.state, this.setup);
   }

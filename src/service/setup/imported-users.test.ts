@@ -16,7 +16,7 @@ const withoutWeb = setupWith("one", { users: file.users!.slice(0, 1) });
 const unrelatedEdit = { protectedPrefixes: ["edit/"] };
 const otherGrants = { roles: [{ name: "web", permissions: [{ prefix: "shop/", access: "read" as const }] }] };
 
-/** The users and roles of a source that matches this setup. Like many an etcd, it has not stored the role root. */
+/** The users and roles of a source that matches this setup. The role root is not stored, which etcd allows. */
 async function authOf({ users = [], roles = [] }: Setup) {
   return create(MoveBatch_AuthSchema, {
     enabled: true,

@@ -1,9 +1,9 @@
-/** The releases that live migrations are tested with. Importing this installs them, so only system tests may. */
+/** The etcd releases for the tests of live migrations. Only system tests may import this file, because it installs them. */
 import { isFullLevel } from "../../tools/level";
 import type { startEtcd } from "../../tools/server";
 import { etcdStarter, quickEtcd } from "./support";
 
-/** CI has only the reference. */
+/** CI uses only etcd 3.7. The full level adds the older releases. */
 export const etcdReleases: (readonly [release: string, start: typeof startEtcd])[] = [
   ...(isFullLevel ? (["3.4", "3.5", "3.6"] as const) : []).map(
     (release) => [release, etcdStarter(release)] as const,
