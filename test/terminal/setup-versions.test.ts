@@ -86,7 +86,8 @@ test("an edit on a member that is behind waits, and the restart that the status 
   const [m1, m2] = await start(3);
   await restart(m1, "trial");
   await restart(m2, "new");
-  await untilStatusHas('has changes that are not applied: user "web". Restart m1 with the same file');
+  await untilStatusHas('has changes that are not applied: user "web". The version in effect is that of m1.');
+  await untilStatusHas("If it is newer, restart m1 with it");
   await expectInEffect("trial");
   await restart(m1, "new");
   await expectInEffect("new");

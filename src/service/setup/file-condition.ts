@@ -106,5 +106,9 @@ function nextStep(facts: FileFacts, ownName: string): string {
   if (facts.extendedAfterRemoval.length > 0)
     return "The file adds access where some was removed outside the file. Run keelson apply with it.";
   if (facts.undoesRestore) return `The file would change restored or copied access, or quotas. ${update}`;
-  return `Restart ${facts.upToDateMembers.join(" or ")} with the same file, or run keelson apply with it.`;
+  // The file may be an edit or an outdated copy: a repair, a restore or a promotion drops the record of this member's version.
+  return (
+    `The version in effect is that of ${facts.upToDateMembers.join(", ")}. If this file is older, replace it with that version. ` +
+    `If it is newer, restart ${facts.upToDateMembers.join(" or ")} with it, or run keelson apply with it.`
+  );
 }

@@ -34,7 +34,8 @@ describe("a member that is behind", () => {
     await expectStatus(
       scene,
       m2,
-      'user "root", protected prefix "new/". Restart m1 with the same file, or run',
+      'user "root", protected prefix "new/". The version in effect is that of m1. ' +
+        "If this file is older, replace it with that version. If it is newer, restart m1 with it, or run",
     );
     expect(scene.versions).toBe(before);
     await scene.restart(m1, edited);

@@ -165,6 +165,17 @@ describe("on a standby", () => {
     expect(scene.member.state.auth.userNames()).toEqual(["root"]);
   });
 
+  test("after a promotion during a rollout, the status does not assume that a waiting file is the newer one", async () => {
+    const [scene, m1] = await standbyOf(file, withRules("a:root"));
+    await scene.restart(m1, withRules("b:web"));
+    await promote(scene);
+    const m2 = scene.cluster.nodes[1]!;
+    await expectStatus(scene, m2, "that of m1. If this file is older, replace it with that version.");
+    await scene.restart(m2, withRules("b:web"));
+    await expectStatus(scene, m2, "verified");
+    expect(rulesIn(scene)).toEqual(["b:web"]);
+  });
+
   test("a rule may name a user that has not been copied yet", async () => {
     const [scene] = await standbyOf(file, { ...withoutWeb, issuers: [issuerWith("a:web")] });
     expect(rulesIn(scene)).toEqual(["a:web"]);
