@@ -45,6 +45,7 @@ import {
   managedOptionsOf,
   mayHaveLogElsewhere,
   noClusterFound,
+  repairRefusal,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
@@ -476,8 +477,13 @@ export class ManagedNode {
   /** Looks for a cluster to join, or for empty peers with which to form one. */
   async #find(reason: string): Promise<Waiting | undefined> {
     const isEmpty = this.#volumeState === "empty";
-    const found = await this.#contacts.survey(surveyTimeoutMs);
+    const { member } = this.#volume.note;
+    const found = await (member === undefined
+      ? this.#contacts.survey(surveyTimeoutMs)
+      : this.#contacts.surveyCluster(surveyTimeoutMs, member.clusterId, member.memberId));
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
+    this.#refusal = repairRefusal(this.#othersIn(found), this.#volume.note, this.#options);
+    if (this.#refusal !== undefined) return this.#refusal;
     if (this.#shouldReturnToVote(found)) {
       this.#trouble = this.#sawLeaderAtMs = undefined;
       return undefined;

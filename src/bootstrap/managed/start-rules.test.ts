@@ -10,6 +10,7 @@ import {
   mayHaveLogElsewhere,
   type MembershipVerdict,
   noClusterFound,
+  repairRefusal,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
@@ -92,6 +93,14 @@ test.each<[string, boolean, Partial<Hello>, boolean]>([
 ])("two copies: %s", (_, isRenamed, other, isRefused) => {
   const refusal = copyRefusal([peer("a", other)], usedNote, { ...options, isRenamed });
   expect(refusal !== undefined).toBe(isRefused);
+});
+
+test.each<[string, Hello, boolean]>([
+  ["a copy that runs the member prevents it", running("a"), true],
+  ["a copy that is only starting does not", peer("a", { isStarting: true }), false],
+  ["another member does not", running("b"), false],
+])("a repair: %s", (_, other, isRefused) => {
+  expect(repairRefusal([other], usedNote, options) !== undefined).toBe(isRefused);
 });
 
 const acknowledged = { index: 7 };

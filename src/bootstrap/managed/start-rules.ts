@@ -145,6 +145,20 @@ export function copyRefusal(
   return { reason: "duplicate", message };
 }
 
+/**
+ * Refuses a repair while another process runs this volume's member. The check at startup misses that process if the peers
+ * answer too late, and the volume then appears to be rolled back. Its repair would replace the member during its next outage.
+ */
+export function repairRefusal(
+  others: readonly Hello[],
+  note: VolumeNote,
+  options: NodeOptions,
+): Waiting | undefined {
+  // Only running processes count. Otherwise two copies with unusable data could refuse each other.
+  const running = others.filter(({ cluster }) => cluster !== undefined);
+  return copyRefusal(running, note, options);
+}
+
 function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
   const isRunning = other.cluster !== undefined;
   if (isRunning) return true;

@@ -62,6 +62,30 @@ fullLevelTest("a copy waits although --name is the same", 5, (cluster) =>
   startCopyFirst(cluster, " --name db-3"),
 );
 
+fullLevelTest(
+  "a machine that its member has left waits, even if it boots without a network",
+  4,
+  async (cluster) => {
+    await cluster.start();
+    const old = cluster.on("db-3");
+    await old.stop();
+    copy(cluster, "db-3", "db-4");
+    cluster.on("db-4").start(withPeers("db-1", "db-2", "db-4"));
+    await eventually(async () =>
+      expect(await cluster.keelson("ctl member list")).toContain("https://db-4:2380"),
+    );
+
+    const setLink = (state: string) => old.run(`${which("ip")!} link set eth0 ${state}`);
+    await setLink("down");
+    const { length } = old.log();
+    old.start(readmeCommand);
+    await eventually(async () => expect(old.log().slice(length)).toContain("opened the state database"));
+    await setLink("up");
+    await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
+    await eventually(async () => expect(await cluster.get("db-4", "/api/v1/kv/greeting")).toBe("hello"));
+  },
+);
+
 /** As on Debian, the machine resolves its host name to itself. */
 async function rename(machine: Machine, hostName: string): Promise<void> {
   await machine.setHostName(hostName);

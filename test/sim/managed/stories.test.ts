@@ -8,7 +8,7 @@ import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Hello } from "../../../src/bootstrap/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, type Machine } from "./machine";
-import { never, play } from "./story";
+import { flipLogBit, never, play } from "./story";
 
 const filesOf = (machine: Machine) => machine.host.disk.list(dataDirectory);
 
@@ -604,6 +604,28 @@ test("a copy waits although its --peers does not list the original", () => {
     spare!.firstFlags = { peers: [spare!], size: 1 };
     spare!.host.start();
     story.waits(spare!, "duplicate");
+  });
+});
+
+test("a copy that starts before its peers answer is not repaired in place of the original", () => {
+  play({}, (story, simulation, [, , , spare]) => {
+    const original = story.followers[0]!;
+    story.start(original);
+    spare!.replaceVolume(original.image());
+    story.until(() => original.member !== undefined);
+    // The damage keeps the copy from running the member: the simulator allows only one process for each id.
+    flipLogBit(spare!);
+    spare!.nameFlag = original.name;
+    simulation.network.muted.add(spare!);
+    spare!.host.start();
+    story.waits(spare!, "unreachable");
+    simulation.network.muted.delete(spare!);
+    story.waits(spare!, "duplicate");
+    // This outage is long enough for a member at another address to take the name.
+    simulation.restart(original, false, 80_000);
+    simulation.pass(90_000);
+    expect(story.steps).toEqual([]);
+    expect(spare!.node!.waiting!.message).toContain(`copied from ${original.name}, which is running at`);
   });
 });
 

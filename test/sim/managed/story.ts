@@ -8,6 +8,10 @@ import { ManagedSimulation } from "./simulation";
 
 export const never = 1e9;
 
+export function flipLogBit({ host: { disk } }: Machine): void {
+  disk.flipBit(`${logDirectory}/${disk.list(logDirectory)[0]}`, 70, 1);
+}
+
 export class Story {
   constructor(readonly simulation: ManagedSimulation) {}
 
@@ -60,8 +64,7 @@ export class Story {
   }
 
   damageLog(machine: Machine): void {
-    const { disk } = machine.host;
-    this.harm(machine, () => disk.flipBit(`${logDirectory}/${disk.list(logDirectory)[0]}`, 70, 1));
+    this.harm(machine, () => flipLogBit(machine));
   }
 
   fence(machine: Machine): void {
