@@ -146,15 +146,15 @@ export function copyRefusal(
 }
 
 /**
- * Refuses a repair while another process runs this volume's member. The check at startup misses that process if the peers
- * answer too late, and the volume then appears to be rolled back. Its repair would replace the member during its next outage.
+ * Refuses to repair a data directory whose member is running in another process. Otherwise, the repaired copy would replace
+ * that member during its next outage. {@link copyRefusal} alone is not enough, because peers may not respond in time at startup.
  */
 export function repairRefusal(
   others: readonly Hello[],
   note: VolumeNote,
   options: NodeOptions,
 ): Waiting | undefined {
-  // Only running processes count. Otherwise two copies with unusable data could refuse each other.
+  // Ignore processes that are not running the member, so that two damaged copies do not block each other's repair.
   const running = others.filter(({ cluster }) => cluster !== undefined);
   return copyRefusal(running, note, options);
 }

@@ -613,7 +613,7 @@ test("a copy that starts before its peers answer is not repaired in place of the
     story.start(original);
     spare!.replaceVolume(original.image());
     story.until(() => original.member !== undefined);
-    // The damage keeps the copy from running the member: the simulator allows only one process for each id.
+    // Corrupt the copy's log, so that it requests a repair instead of starting the member.
     flipLogBit(spare!);
     spare!.nameFlag = original.name;
     simulation.network.muted.add(spare!);
@@ -621,7 +621,7 @@ test("a copy that starts before its peers answer is not repaired in place of the
     story.waits(spare!, "unreachable");
     simulation.network.muted.delete(spare!);
     story.waits(spare!, "duplicate");
-    // This outage is long enough for a member at another address to take the name.
+    // Stop the original for more than a minute, after which the leader would allow a replacement at another address.
     simulation.restart(original, false, 80_000);
     simulation.pass(90_000);
     expect(story.steps).toEqual([]);
