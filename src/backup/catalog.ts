@@ -10,7 +10,7 @@ import { readWhole } from "../destination/checked";
 import type { Store } from "../destination/store";
 
 const manifestBytesMax = 64 * 1024;
-const parallelRequests = 8;
+export const parallelRequests = 8;
 const sliceNames = 2_000;
 
 /** A manifest that cannot be used. */

@@ -1,4 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { setImmediate as yieldTurn } from "node:timers/promises";
 import { refuse } from "../base/errors";
 import { BackupError } from "../destination/backup-error";
 import { checkIntervalMs } from "./checker";
@@ -185,5 +187,99 @@ describe("a snapshot that is too large to be read by every check", () => {
     cluster.nowMs += 2 * checkIntervalMs;
     await cluster.elect().check(false);
     expect(cluster.health()).toMatchObject({ unrestorable: true, problem: expect.stringContaining(path) });
+  });
+});
+
+describe("a destination that responds slowly", () => {
+  /** Holds the reads of some files. The returned function waits for such reads, and lets them continue. */
+  function holdReads(cluster: TestCluster, ending: string) {
+    const held = new Map<string, () => void>();
+    cluster.step = (what) =>
+      what.startsWith("read") && what.endsWith(ending)
+        ? new Promise<void>((resolve) => held.set(what, resolve))
+        : undefined;
+    return async function release(): Promise<string[]> {
+      do await yieldTurn();
+      while (held.size === 0);
+      const reads = [...held];
+      held.clear();
+      for (const [, resume] of reads) resume();
+      return reads.map(([what]) => what);
+    };
+  }
+
+  async function withSegments(count: number, value: () => string) {
+    const { cluster, runner } = await archived();
+    for (let at = 0; at < count; at++) {
+      cluster.put("key", value());
+      await runner.archive(false);
+    }
+    return { cluster, runner, paths: [...cluster.files.keys()].filter((path) => path.endsWith(".gz")) };
+  }
+
+  /** The number of segments that a check reads in each round trip. */
+  async function roundTrips({ cluster, runner, paths }: Awaited<ReturnType<typeof withSegments>>) {
+    const release = holdReads(cluster, ".gz");
+    const checked = runner.check(true);
+    const rounds: string[][] = [];
+    while (rounds.flat().length < paths.length) rounds.push(await release());
+    await checked;
+    expect(rounds.flat().sort()).toEqual(paths.map((path) => `read ${path}`).sort());
+    return rounds.map((reads) => reads.length);
+  }
+
+  test("has its small segments read concurrently", async () => {
+    const rounds = await roundTrips(await withSegments(38, () => "small"));
+    expect(rounds).toEqual([1, 8, 8, 8, 8, 8]);
+  });
+
+  test("has its large segments read one at a time", async () => {
+    const rounds = await roundTrips(await withSegments(9, () => randomBytes(200_000).toString("hex")));
+    // It starts with the nine segments that the previous check has not read.
+    expect(rounds.slice(0, 9)).toEqual(Array(9).fill(1));
+  });
+
+  test.each([1, 8, 40])("has its damage in segment %i found", async (at) => {
+    const { cluster, runner, paths } = await withSegments(38, () => "small");
+    harms.altered(cluster.files, paths[at]!);
+    await runner.check(true);
+    expect(cluster.health()).toMatchObject({
+      unrestorable: true,
+      problem: expect.stringContaining(paths[at]!),
+    });
+  });
+
+  test("is checked once more for all requests that arrive during a check", async () => {
+    const { cluster, runner } = await archived();
+    let reads = 0;
+    const later: Promise<void>[] = [];
+    const path = `${cluster.progress!.newest!.name}.db`;
+    cluster.step = (what) => {
+      if (what !== `read ${path}` || ++reads > 1) return;
+      for (let at = 0; at < 20; at++) later.push(runner.check(true));
+    };
+    await runner.check(true);
+    await Promise.all(later);
+    expect(reads).toBe(2);
+  });
+
+  test.each([
+    ["is due", (cluster: TestCluster) => (cluster.nowMs += 3_600_000)],
+    [
+      "ends a gap",
+      (cluster: TestCluster) => cluster.apply({ operation: { case: "restore", value: { id: "a" } } }),
+    ],
+  ])("gets a backup that %s, although a check is always running", async (_reason, cause) => {
+    const { cluster, runner } = await archived();
+    const { name } = cluster.progress!.newest!;
+    const { promise: isAnswered, resolve: answer } = Promise.withResolvers<void>();
+    cluster.step = (what) => (what === `read ${name}.db` ? isAnswered : undefined);
+    const checked = runner.check(true);
+    cause(cluster);
+    const ticked = runner.tick();
+    await yieldTurn();
+    answer();
+    await Promise.all([checked, ticked]);
+    expect(cluster.progress!.newest!.name).not.toBe(name);
   });
 });

@@ -2,7 +2,7 @@
 import { refuse } from "../base/errors";
 import { askAgain } from "../destination/ask-again";
 import { BackupError } from "../destination/backup-error";
-import type { Catalog, Contents } from "./catalog";
+import { type Catalog, type Contents, parallelRequests } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Leader } from "./leader";
 import { planRestore, type RestorePlan } from "./restore-plan";
@@ -17,6 +17,8 @@ const bytesPerCheck = 8 * 1024 ** 2;
 const segmentsPerCheck = 100;
 /** A check that a user asks for may read this many times more. */
 const requestedFactor = 8;
+/** The round trip takes most of the time to read a segment of up to this size. */
+const smallSegmentBytesMax = 128 * 1024;
 const rereadIntervalMsMax = 24 * 3_600_000;
 
 export class Checker {
@@ -84,11 +86,16 @@ export class Checker {
       0,
       segments.findIndex(({ firstIndex }) => firstIndex >= this.#nextIndex),
     );
-    const count = Math.min(segments.length, factor * segmentsPerCheck);
-    for (let done = 0, bytes = 0; done < count && bytes < factor * bytesPerCheck; done++) {
-      const segment = segments[(from + done) % segments.length]!;
-      bytes += await checkSegment(this.catalog.store, segment);
-      this.#nextIndex = segment.firstIndex + 1;
+    const unread = [...segments.slice(from), ...segments.slice(0, from)].slice(0, factor * segmentsPerCheck);
+    let bytes = 0;
+    // Sizes are unknown before the download. Concurrent reads start only after small segments, to stay near the limit.
+    let wereSmall = false;
+    while (unread.length > 0 && bytes < factor * bytesPerCheck) {
+      const batch = unread.splice(0, wereSmall ? parallelRequests : 1);
+      const sizes: number[] = await Promise.all(batch.map((one) => checkSegment(this.catalog.store, one)));
+      bytes += sizes.reduce((sum, size) => sum + size);
+      wereSmall = sizes.every((size) => size <= smallSegmentBytesMax);
+      this.#nextIndex = batch.at(-1)!.firstIndex + 1;
     }
   }
 }

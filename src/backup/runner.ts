@@ -47,6 +47,8 @@ export class Runner {
   /** An upload removes nothing and may take hours, so checks run beside it. */
   readonly #checksDuringUpload = new Queue();
   readonly #archives = new Queue();
+  /** The queued and running backups. They are counted apart from checks, which clients can request without a pause. */
+  #pendingBackups = 0;
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
@@ -88,8 +90,10 @@ export class Runner {
   #workFacts(archiveIntervalMs: number | undefined): WorkFacts {
     const nowMs = this.leader.monotonicMs();
     const progress = this.leader.progress();
+    const isPending = (work: Work): boolean =>
+      (work === "backup" ? this.#pendingBackups : this.#queueOf(work).waiting) > 0;
     const canStart = (work: Work): boolean =>
-      this.#queueOf(work).waiting === 0 && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
+      !isPending(work) && nowMs >= (this.#backoffs.get(work)?.notBeforeMs ?? nowMs);
     return {
       nowMs,
       canStart: {
@@ -114,7 +118,7 @@ export class Runner {
       case "check":
         return this.check(false);
       case "backup":
-        return this.#attempt("backup", () => this.#runDue());
+        return this.#queueBackup(() => this.#runDue());
       case "archive":
         return this.archive(false);
     }
@@ -122,76 +126,83 @@ export class Runner {
 
   /** Takes a backup outside the schedule. */
   backUp(): Promise<Backup> {
-    return this.#attempt("backup", async () => this.#take(await this.#series.survey(), undefined));
+    return this.#queueBackup(async () => this.#take(await this.#series.survey(), undefined));
   }
 
   /** Archives the Raft log now, if the schedule enables archiving. See {@link Archiver.archive} for `always`. */
   async archive(always: boolean): Promise<void> {
-    const { leader } = this;
     if (this.schedule.logInterval === "off" || this.#progress.newest === undefined) return;
-    await this.#attempt("archive", async () => {
-      const startedAtMs = leader.monotonicMs();
-      const { series } = await this.#series.confirmedProgress();
-      if (this.archiver?.series !== series) {
-        this.archiver = undefined;
-        if ((await this.#series.survey()).series !== series) return;
-        this.archiver = new Archiver(leader, this.catalog, this.#series, series);
-      }
-      const outcome = await this.archiver.archive(always);
-      if (outcome === "forked") return;
-      if (outcome === "gap") {
-        // The archive has a gap, so it must restart from a new backup. A queued or running backup will do.
-        const isQueued = this.#backups.waiting > 0;
-        await this.#series.update(series, { archiveProblem: gapProblem });
-        if (isQueued || this.#backups.waiting > 0) return;
-        leader.report("warn", gapProblem, {});
-        await this.backUp();
-      } else {
-        this.#archivedAtMs = startedAtMs;
-        leader.count("archive", "success");
-      }
-      await this.#series.update(series, { archiveProblem: undefined });
-    });
+    await this.#archives.run(() => this.#attempt("archive", () => this.#archiveLog(always)));
+  }
+
+  async #archiveLog(always: boolean): Promise<void> {
+    const { leader } = this;
+    const startedAtMs = leader.monotonicMs();
+    const { series } = await this.#series.confirmedProgress();
+    if (this.archiver?.series !== series) {
+      this.archiver = undefined;
+      if ((await this.#series.survey()).series !== series) return;
+      this.archiver = new Archiver(leader, this.catalog, this.#series, series);
+    }
+    const outcome = await this.archiver.archive(always);
+    if (outcome === "forked") return;
+    if (outcome === "gap") {
+      // The archive has a gap, so it must restart from a new backup. A queued or running backup will do.
+      const isQueued = this.#pendingBackups > 0;
+      await this.#series.update(series, { archiveProblem: gapProblem });
+      if (isQueued || this.#pendingBackups > 0) return;
+      leader.report("warn", gapProblem, {});
+      await this.backUp();
+    } else {
+      this.#archivedAtMs = startedAtMs;
+      leader.count("archive", "success");
+    }
+    await this.#series.update(series, { archiveProblem: undefined });
   }
 
   /** Checks that the newest state can be restored. If not, records why, which raises the alarm. */
   async check(isRequested: boolean): Promise<void> {
-    const { leader } = this;
     // A failure is recorded in the status.
     if (isRequested && this.#mayHaveGap) await Promise.allSettled([this.archive(false)]);
-    return this.#attempt("check", async () => {
-      const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
-      const { series, backups, problems, leftovers } = await this.#series.survey();
-      await leader.rememberReplaced(recipientsIn(backups));
-      const segments = await this.#series.segments(series);
-      const progress = leader.progress()!;
-      if (segments === undefined || progress.series !== series) return;
-      if (progress.newest !== undefined && lossOf(progress) === undefined) {
-        const { name } = progress.newest;
-        const reachedIndex = archivedSeries === series ? archivedIndex : 0;
-        const files = { backups, segments, orphans: orphansOf(leftovers) };
-        const problem = await this.#checker.findLoss(name, files, reachedIndex, isRequested);
-        if (problem === undefined) {
-          // Throws if the damaged manifest of another backup makes a restore refuse. A new backup would not fix that.
-          if (problems.length > 0)
-            planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
-        } else {
-          // Files also seem to be missing if the folder was unmounted during the check.
-          await this.#series.requireFolder();
-          await this.#series.update(series, { lost: { name, problem } });
-          leader.report(
-            "warn",
-            "the latest state cannot be restored from the existing backups: taking a new backup",
-            { problem },
-          );
-        }
+    const queue = this.#queueOf("check");
+    const run = () => this.#attempt("check", () => this.#checkFiles(isRequested));
+    // A check continues after its client has timed out. On a slow destination, unshared requests would pile up.
+    return isRequested ? queue.runShared(run) : queue.run(run);
+  }
+
+  async #checkFiles(isRequested: boolean): Promise<void> {
+    const { leader } = this;
+    const { series: archivedSeries, index: archivedIndex = 0 } = this.archiver ?? {};
+    const { series, backups, problems, leftovers } = await this.#series.survey();
+    await leader.rememberReplaced(recipientsIn(backups));
+    const segments = await this.#series.segments(series);
+    const progress = leader.progress()!;
+    if (segments === undefined || progress.series !== series) return;
+    if (progress.newest !== undefined && lossOf(progress) === undefined) {
+      const { name } = progress.newest;
+      const reachedIndex = archivedSeries === series ? archivedIndex : 0;
+      const files = { backups, segments, orphans: orphansOf(leftovers) };
+      const problem = await this.#checker.findLoss(name, files, reachedIndex, isRequested);
+      if (problem === undefined) {
+        // Throws if the damaged manifest of another backup makes a restore refuse. A new backup would not fix that.
+        if (problems.length > 0)
+          planRestore(this.catalog.store.destination, { backups, segments, problems }, {});
+      } else {
+        // Files also seem to be missing if the folder was unmounted during the check.
+        await this.#series.requireFolder();
+        await this.#series.update(series, { lost: { name, problem } });
+        leader.report(
+          "warn",
+          "the latest state cannot be restored from the existing backups: taking a new backup",
+          { problem },
+        );
       }
-      this.#hasCopiedSeries = (await this.#series.copiedSeries()).length > 0;
-      this.#checkedAtMs = leader.monotonicMs();
-      // The destination works again, so the other work need not wait.
-      if (progress.checkProblem !== undefined) this.#backoffs.clear();
-      await this.#series.update(series, { checkProblem: undefined });
-    });
+    }
+    this.#hasCopiedSeries = (await this.#series.copiedSeries()).length > 0;
+    this.#checkedAtMs = leader.monotonicMs();
+    // The destination works again, so the other work need not wait.
+    if (progress.checkProblem !== undefined) this.#backoffs.clear();
+    await this.#series.update(series, { checkProblem: undefined });
   }
 
   /** True until this leader has found the end of the archive, and until it has passed the last restore. */
@@ -372,31 +383,32 @@ export class Runner {
     return work === "archive" ? this.#archives : this.#backups;
   }
 
-  /** Queues `run`. If it fails, saves the error in the replicated `Progress` record and doubles the backoff. */
-  #attempt<Result>(work: Work, run: () => Promise<Result>): Promise<Result> {
+  #queueBackup<Result>(run: () => Promise<Result>): Promise<Result> {
+    this.#pendingBackups++;
+    return this.#backups.run(() => this.#attempt("backup", run).finally(() => this.#pendingBackups--));
+  }
+
+  /** Calls `run`. If it fails, saves the error in the replicated `Progress` record and doubles the backoff. */
+  async #attempt<Result>(work: Work, run: () => Promise<Result>): Promise<Result> {
     const { leader } = this;
-    return this.#queueOf(work).run(async () => {
-      try {
-        await leader.clockChecked();
-        const uploadProblem = work === "check" ? undefined : leader.uploadProblem();
-        if (uploadProblem !== undefined) throw new BackupError("unavailable", uploadProblem);
-        const result = await run();
-        this.#backoffs.delete(work);
-        if (work !== "archive") this.#confirmedAtMs = leader.monotonicMs();
-        return result;
-      } catch (error) {
-        if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;
-        const problem = messageOf(error);
-        this.#noteFailure(work, problem);
-        // An error of the cluster, such as a slow quorum, says nothing about the destination's files.
-        if (work === "check" && error instanceof StoreError) throw error;
-        // If the record cannot be saved, the next attempt saves it.
-        await Promise.allSettled([
-          this.#series.update(this.#progress.series, { [`${work}Problem`]: problem }),
-        ]);
-        throw error;
-      }
-    });
+    try {
+      await leader.clockChecked();
+      const uploadProblem = work === "check" ? undefined : leader.uploadProblem();
+      if (uploadProblem !== undefined) throw new BackupError("unavailable", uploadProblem);
+      const result = await run();
+      this.#backoffs.delete(work);
+      if (work !== "archive") this.#confirmedAtMs = leader.monotonicMs();
+      return result;
+    } catch (error) {
+      if (!leader.isCurrent() || isRefusal(error, "recordChanged")) throw error;
+      const problem = messageOf(error);
+      this.#noteFailure(work, problem);
+      // An error of the cluster, such as a slow quorum, says nothing about the destination's files.
+      if (work === "check" && error instanceof StoreError) throw error;
+      // If the record cannot be saved, the next attempt saves it.
+      await Promise.allSettled([this.#series.update(this.#progress.series, { [`${work}Problem`]: problem })]);
+      throw error;
+    }
   }
 
   #noteFailure(work: Work, problem: string): void {
