@@ -47,12 +47,22 @@ export function helloOf(facts: ProcessFacts, { name, isRenamed, peerUrls, size }
   return { ...hello, isStarting };
 }
 
-function waitingFields(facts: ProcessFacts): Pick<Hello, "isForeign" | "idleLog" | "isForcing"> {
+function waitingFields(
+  facts: ProcessFacts,
+): Pick<Hello, "isForeign" | "idleLog" | "isForcing" | "isRolledBack" | "isDuplicate"> {
   const { waiting, idleLog } = facts;
   const hasRestoreConflict = facts.restoredData !== undefined && waiting?.reason === "other-cluster";
   const isForeign = facts.hasRivals || hasRestoreConflict;
   const isForcing = facts.hasBegunForceCheck && waiting?.reason === "busy";
-  return { ...(isForeign && { isForeign }), ...(idleLog && { idleLog }), ...(isForcing && { isForcing }) };
+  const isRolledBack = facts.trouble?.cause === "rolled-back";
+  const isDuplicate = waiting?.reason === "duplicate";
+  return {
+    ...(isForeign && { isForeign }),
+    ...(idleLog && { idleLog }),
+    ...(isForcing && { isForcing }),
+    ...(isRolledBack && { isRolledBack }),
+    ...(isDuplicate && { isDuplicate }),
+  };
 }
 
 function storedFields(note: VolumeNote): Pick<Hello, "promise" | "founded" | "removed"> {

@@ -52,7 +52,7 @@ export const RequestShape = Type.Union([
 export type ManagedRequest = Static<typeof RequestShape>;
 
 const LogEndShape = Type.Object({ index: Type.Integer(), term: Type.Integer() });
-export type LogEnd = Static<typeof LogEndShape>;
+export type { LogEnd } from "../../member/ports";
 
 export const HelloShape = Type.Object({
   /** Differs for each process. */
@@ -74,6 +74,10 @@ export const HelloShape = Type.Object({
   memberId: Type.Optional(HexId),
   /** True while it is about to run the member on its volume. */
   isStarting: Type.Optional(Type.Boolean()),
+  /** True if its data lacks entries that the member has acknowledged. Absent up to release 0.6.0. */
+  isRolledBack: Type.Optional(Type.Boolean()),
+  /** True while it waits because another process has its member or its name. Absent up to release 0.6.0. */
+  isDuplicate: Type.Optional(Type.Boolean()),
   /** The fingerprint of its data, while that is an offline restore that waits to form a cluster. */
   restoredData: Type.Optional(Type.String({ maxLength: 256 })),
   /** True while it waits because its peers have the data of another cluster or history. */

@@ -5,6 +5,7 @@ import { SimulatedDisk } from "../../../test/sim/disk";
 import { hexId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
 import { RemovedMemberError } from "../../member/data-directory";
+import { RolledBackError } from "../../member/managed/rollback";
 import { encodeJson } from "../../member/requests/peer-json";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { createLog, openLog } from "../../storage/wal/open-log";
@@ -161,6 +162,21 @@ test("a copy of a member's volume does not start under another name", () => {
   const copy = site.start("c", { disk: peers[1]!.disk.clone(site.rng) });
   site.clock.run(5_000);
   expect(copy.node.waiting!.message).toContain("was copied from b");
+});
+
+test.each([
+  ["starts if the original is rolled back", new RolledBackError("outdated"), undefined],
+  ["keeps waiting if the original is damaged", new Error("damaged"), "duplicate"],
+] as const)("a copy that has yielded %s", (_, error, reason) => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  site.expectOneCluster(peers);
+  const copy = site.start("d", { name: "b", isRenamed: true, disk: peers[1]!.disk.clone(site.rng) });
+  site.clock.run(5_000);
+  expect(copy.node.waiting?.reason).toBe("duplicate");
+  void peers[1]!.node.failed(error, true);
+  site.clock.run(5_000);
+  expect(copy.node.waiting?.reason).toBe(reason);
 });
 
 test.each<[string, (disk: SimulatedDisk) => void]>([

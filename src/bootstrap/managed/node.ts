@@ -39,6 +39,7 @@ import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } fr
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import {
   copyRefusal,
+  findOriginal,
   hasPeerForRepair,
   isRestoringFounder,
   judgeMembership,
@@ -85,6 +86,8 @@ export class ManagedNode {
   #sawLeaderAtMs: number | undefined;
   /** Lasts until the process exits, or the next election or restart of a peer would lift it. */
   #refusal: Waiting | undefined;
+  /** The process that took precedence over this one at startup. The refusal ends if that one is rolled back. */
+  #original: Hello | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
@@ -285,6 +288,7 @@ export class ManagedNode {
   /** Takes one step. Resolves with undefined if the next one can follow at once. */
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
+    if (await this.#isOriginalRolledBack()) this.#refusal = this.#original = undefined;
     if (this.#refusal !== undefined) return this.#refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
@@ -294,6 +298,14 @@ export class ManagedNode {
     if (this.#forming.restoredData !== undefined) return this.#formRestored(this.#forming.restoredData);
     const hasLog = volume.hasLog() && (!isRestoringFounder(volume.note) || volume.hasDatabase());
     return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
+  }
+
+  /** If a moved member and its old machine start together, the old one goes first until a peer rejects its data. */
+  async #isOriginalRolledBack(): Promise<boolean> {
+    if (this.#original === undefined) return false;
+    const { incarnation, peerUrls } = this.#original;
+    const found = await this.#contacts.survey(surveyTimeoutMs, undefined, peerUrls);
+    return this.#othersIn(found).some((one) => one.incarnation === incarnation && one.isRolledBack === true);
   }
 
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
@@ -405,6 +417,7 @@ export class ManagedNode {
     const found = await this.#contacts.surveyCluster(this.#startCheckTimeoutMs(), clusterId, memberId);
     const hellos = this.#othersIn(found);
     this.#refusal = copyRefusal(hellos, this.#volume.note, this.#options);
+    this.#original = findOriginal(hellos, this.#volume.note, this.#options);
     if (this.#refusal !== undefined) return this.#refusal;
     const obstacle =
       (await this.#strangerObstacle(found)) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));

@@ -88,6 +88,8 @@ test.each<[string, boolean, Partial<Hello>, boolean]>([
   ["in a tie, a starting peer goes first", false, { isStarting: true }, true],
   ["in a tie, a waiting peer does not", true, { isRenamed: true }, false],
   ["the member id identifies a copy", true, { volumeId: "x", memberId: "a" }, true],
+  ["an original that is rolled back yields", true, { isRolledBack: true }, false],
+  ["an original that waits for another process yields", true, { isDuplicate: true }, false],
   ["the name alone does not", true, { volumeId: "x" }, false],
   ["the ids alone do not", true, { name: "x" }, false],
 ])("two copies: %s", (_, isRenamed, other, isRefused) => {

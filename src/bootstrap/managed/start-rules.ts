@@ -130,18 +130,14 @@ export function waitingToJoin(reason: string, waiting: Waiting): Waiting {
  */
 export function copyRefusal(
   others: readonly Hello[],
-  { volumeId, member }: VolumeNote,
+  note: VolumeNote,
   options: NodeOptions,
 ): Waiting | undefined {
-  if (member === undefined) return undefined;
-  const isOnOwnMachine = options.name === member.name && options.isRenamed !== true;
-  const hasSameMember = (other: Hello) =>
-    other.name === member.name && (other.volumeId === volumeId || other.memberId === member.memberId);
-  const original = others.find((other) => hasSameMember(other) && goesFirst(other, isOnOwnMachine));
+  const original = findOriginal(others, note, options);
   if (original === undefined) return undefined;
   const message =
     `the data directory was copied from ${original.name}, which is running at ${original.peerUrls.join(", ")}; ` +
-    "to join the cluster, empty it and restart with a unique --name";
+    "to join the cluster, move it aside and restart with a unique --name";
   return { reason: "duplicate", message };
 }
 
@@ -159,9 +155,24 @@ export function repairRefusal(
   return copyRefusal(running, note, options);
 }
 
+/** Returns another process that has this member's data, and takes precedence over this one. */
+export function findOriginal(
+  others: readonly Hello[],
+  { volumeId, member }: VolumeNote,
+  options: NodeOptions,
+): Hello | undefined {
+  if (member === undefined) return undefined;
+  const isOnOwnMachine = options.name === member.name && options.isRenamed !== true;
+  const hasSameMember = (other: Hello) =>
+    other.name === member.name && (other.volumeId === volumeId || other.memberId === member.memberId);
+  return others.find((other) => hasSameMember(other) && goesFirst(other, isOnOwnMachine));
+}
+
 function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
   const isRunning = other.cluster !== undefined;
   if (isRunning) return true;
+  // The machine that a member has left still has the member's name, but must not keep the member from restarting.
+  if (other.isRolledBack === true || other.isDuplicate === true) return false;
   // If neither process is running the member yet, the one on the member's original machine takes precedence.
   const isOtherOnOwnMachine = other.isRenamed !== true;
   if (isOtherOnOwnMachine !== isSelfOnOwnMachine) return isOtherOnOwnMachine;
