@@ -3,6 +3,7 @@ import { newestLevel } from "../base/feature-level";
 import type { BriefStatus } from "../consensus/raft";
 import { type ClusterId, hexId, noMember } from "../base/ids";
 import type { ManagedCluster } from "./managed/managed-cluster";
+import { predatesMove } from "./managed/moves";
 import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";
@@ -24,7 +25,7 @@ export interface ConnectedMember extends FromMember<"id" | "view"> {
     readonly encryption: { readonly keys: DataKeys };
     readonly restore: { readonly files: Pick<StagedFiles, "readPiece"> };
   };
-  readonly raft: { briefStatus(): Pick<BriefStatus, "lastTerm"> };
+  readonly raft: { briefStatus(): Pick<BriefStatus, "lastIndex" | "lastTerm"> };
 }
 
 interface ConnectParts {
@@ -32,7 +33,7 @@ interface ConnectParts {
   readonly incarnation: bigint;
   readonly opened: Pick<PeerHandler, "compressor">;
   readonly directory: PeerDirectory;
-  readonly managed: Pick<ManagedCluster, "isEnabled" | "isReportedRemoved" | "rolledBack">;
+  readonly managed: Pick<ManagedCluster, "isEnabled" | "record" | "isReportedRemoved" | "rolledBack">;
   readonly receive: (message: PeerMessage) => void;
   /** Called when other members report that this one was removed. */
   readonly removed: () => void;
@@ -57,6 +58,10 @@ export function connect(
   const { clusterId, id: memberId, state } = member;
   const { transfers, restore } = member.storage;
   const isFresh = () => member.raft.briefStatus().lastTerm <= foundingTerm;
+  const logEnd = () => {
+    const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
+    return { index, term };
+  };
   // A learner never campaigns, so it does not forget a leader that is gone.
   const isStrandedLearner = () =>
     state.cluster.members().some(({ ID, isLearner }) => ID === memberId && isLearner) &&
@@ -68,6 +73,7 @@ export function connect(
       incarnation,
       peerUrls: () => state.cluster.members().find(({ ID }) => ID === memberId)?.peerURLs ?? [],
       isFresh,
+      ...(managed.isEnabled && { logEnd }),
       levels: () => ({ oldest: state.featureLevel, newest: member.options.newestLevel ?? newestLevel }),
     },
     {
@@ -106,6 +112,9 @@ export function connect(
           ),
         );
       },
+      isOutdatedCopy: (id, end) => predatesMove(managed.record, id, end),
+      outdatedCopy: () =>
+        managed.rolledBack("its data is from before the member moved, and lacks acknowledged log entries"),
       stranger(address) {
         if (directory.introduce(address, member.view.leader)) peers.setMembers(directory.addresses());
       },

@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import type { DataKeys } from "../base/crypto/data-keys";
 import type { EntryCompressor } from "../base/compression/entry-compressor";
 import type { FeatureLevels } from "../base/feature-level";
-import type { ClusterId, MemberId } from "../base/ids";
+import type { ClusterId, LogIndex, MemberId, Term } from "../base/ids";
 import type { Rng } from "../base/rng";
 import type { Compress } from "../base/compression/zstd";
 import type { StateMachine } from "../state/state-machine";
@@ -15,6 +15,12 @@ import type { StartingSnapshot, DatabaseJobs } from "../storage/ports";
 export interface PeerAddress {
   readonly id: MemberId;
   readonly peerUrls: readonly string[];
+}
+
+/** The last entry of a Raft log. */
+export interface LogEnd {
+  readonly index: LogIndex;
+  readonly term: Term;
 }
 
 /** What a member does with requests of other members. Called by the transport. */
@@ -46,6 +52,13 @@ export interface PeerHandler {
   /** Called when the peer `by` refuses this member because this member has lost its data. See `hasLived`. */
   lostData?(by: MemberId): void;
   /**
+   * Whether a process of the member `id` whose log ends at `logEnd` runs on the data that the member left behind when it
+   * moved. The transport refuses such a process and tells it why.
+   */
+  isOutdatedCopy?(id: MemberId, logEnd: LogEnd): boolean;
+  /** Called when a peer refuses this process as an outdated copy. See `isOutdatedCopy`. */
+  outdatedCopy?(): void;
+  /**
    * Called when a peer was refused because it is not in the local member list, although its cluster id is right. This
    * member may simply not have applied the entry that added the peer. The peer may even be the leader. To let the peer
    * connect, pass its address to {@link Peers.setMembers}.
@@ -63,6 +76,8 @@ export interface PeerIdentity {
   readonly peerUrls?: () => readonly string[];
   /** Whether this member has no data yet, apart from the log entries that bootstrap the cluster. */
   readonly isFresh?: () => boolean;
+  /** Only members in managed mode report it. */
+  readonly logEnd?: () => LogEnd;
   readonly levels: () => FeatureLevels;
 }
 

@@ -72,6 +72,18 @@ export const ForkShape = Type.Object({
 /** A forced recovery. The members that it removed may have later writes. */
 export type Fork = JsonOf<typeof ForkShape>;
 
+const MoveShape = Type.Object({
+  memberId: Id,
+  /** The member's new address. */
+  peerUrl: Type.String(),
+  /** A log index at or after the change of the address. Removed when the member has acknowledged it. */
+  awaitedIndex: optional(Type.Integer()),
+  /** A committed entry that the member acknowledged after a change of its address. */
+  acknowledged: optional(Type.Object({ index: Type.Integer(), term: Type.Integer() })),
+});
+/** The latest change of a member's address (`member/managed/moves.ts`). */
+export type Move = JsonOf<typeof MoveShape>;
+
 const RecordShape = Type.Object({
   /** The intended number of voters. */
   size: Type.Integer({ minimum: 1 }),
@@ -95,6 +107,8 @@ const RecordShape = Type.Object({
   expected: optional(Type.Array(Type.Object({ name: Type.String(), replaces: optional(Type.String()) }))),
   /** The machines that run a member or have recently run one, oldest first. Absent up to release 0.5.0. */
   addresses: optional(Type.Array(Type.Object({ name: Type.String(), peerUrl: Type.String() }))),
+  /** One for each current member that has moved. Absent up to release 0.6.0. */
+  moves: optional(Type.Array(MoveShape)),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),
   /** The latest forced recovery. */

@@ -271,7 +271,7 @@ export class Links {
     // No member in the simulation loses synced data, so this message is always an error.
     else if (refusal === "lost-data") {
       sender.enter(() => sender.handler.lostData?.(endpoint.identity.memberId));
-    }
+    } else if (refusal === "outdated-copy") sender.enter(() => sender.handler.outdatedCopy?.());
     return false;
   }
 

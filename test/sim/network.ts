@@ -159,6 +159,7 @@ export class Network {
     const refusal = refusalOf(target, station, lives);
     if (refusal === "removed" && lives) station.handler.removed(target.identity.memberId);
     if (refusal === "lost-data") station.handler.lostData?.(target.identity.memberId);
+    if (refusal === "outdated-copy") station.handler.outdatedCopy?.();
     if (refusal === "unknown-member") tellOfStranger(target, station);
     return refusal === undefined;
   }

@@ -33,6 +33,7 @@ import type {
 } from "./protocol";
 import { spaceObstacle } from "./repair-space";
 import { resized } from "./resize";
+import { acknowledgedBy } from "./rollback";
 import { staleFlags } from "./stale-flags";
 
 export interface ControllerParts extends ProbeParts {
@@ -426,7 +427,7 @@ export class Controller {
   }
 
   #facts(quorumProblem: QuorumCheck = quorumCheckOf(undefined)): AdmissionFacts {
-    const { self, state, peers, clock, member } = this.parts;
+    const { self, raft, state, peers, clock, member } = this.parts;
     const probes = this.#probes;
     const record = this.record.read();
     if (record === undefined) throw refuse("notManaged");
@@ -441,6 +442,8 @@ export class Controller {
       applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>
         wantsFreePlace ? [name] : [],
       ),
+      appliedIndex: state.appliedIndex,
+      acknowledgedBy: (id) => acknowledgedBy(raft, id),
       isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
       quorumProblem,

@@ -1,8 +1,9 @@
 /** What the leader knows when it decides a step, and the questions that several decisions ask. */
-import { hexId, type MemberId } from "../../base/ids";
+import { hexId, type LogIndex, type MemberId } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
 import type { QuorumCheck } from "../membership/quorum-guard";
+import type { Acknowledged } from "./protocol";
 
 export interface Facts {
   readonly self: MemberId;
@@ -12,6 +13,9 @@ export interface Facts {
   readonly featureLevel: number;
   /** In log time. */
   readonly nowMs: number;
+  readonly appliedIndex: LogIndex;
+  /** The last committed entry that the member has acknowledged to this leader. */
+  acknowledgedBy(id: MemberId): Acknowledged | undefined;
   isRemoved(id: MemberId): boolean;
   isConnected(id: MemberId): boolean;
   readonly quorumProblem: QuorumCheck;

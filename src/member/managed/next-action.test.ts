@@ -34,6 +34,8 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     members,
     featureLevel: 8,
     nowMs: 0,
+    appliedIndex: 0,
+    acknowledgedBy: () => undefined,
     isRemoved: () => false,
     isConnected: isUp,
     quorumProblem: () => "m0 is unreachable",

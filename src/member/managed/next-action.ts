@@ -26,6 +26,7 @@ import {
   type Update,
   votersOf,
 } from "./facts";
+import { newMoves } from "./moves";
 import { completedAddition } from "./named-change";
 import type { Waiting } from "./protocol";
 import { resized } from "./resize";
@@ -55,7 +56,8 @@ export function noQuorumWithout(name: string, id: MemberId | undefined, facts: F
 
 /** Undefined if the cluster is as intended. */
 export function nextAction(facts: Facts): Action | undefined {
-  const update = completedStep(facts) ?? newAddresses(facts);
+  // A move is recognized by the earlier address, which `newAddresses` may drop.
+  const update = completedStep(facts) ?? newMoves(facts) ?? newAddresses(facts);
   if (update !== undefined) return { kind: "update", ...update };
   const { record } = facts;
   if (record.isPaused) return { kind: "wait", waiting: paused };

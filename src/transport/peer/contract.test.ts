@@ -247,6 +247,16 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       expect([...one.received, ...two.received]).toEqual([]);
     });
 
+    test("an outdated copy is notified, and its messages are dropped", async () => {
+      const [one, two] = [await open(1n), await open(2n)];
+      two.requiredIndex = one.logEnd.index + 1;
+      one.start(two);
+      two.start(one);
+      await until("it is told", () => (talk(one, two), one.outdatedReports > 0));
+      await passes(20, () => void talk(one, two));
+      expect([two.outdatedReports, two.received]).toEqual([0, []]);
+    });
+
     test("members of different clusters or incompatible releases exchange no messages", async () => {
       const one = await open(1n);
       const two = await open(2n, { clusterId: 5n });

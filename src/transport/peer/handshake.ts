@@ -4,7 +4,7 @@
  */
 import type { FeatureLevels } from "../../base/feature-level";
 import { type ClusterId, hexId, type MemberId } from "../../base/ids";
-import type { PeerIdentity } from "../../member/ports";
+import type { LogEnd, PeerIdentity } from "../../member/ports";
 import { parseJsonObject } from "../../base/text/json-object";
 import { keelsonVersion } from "../../base/version";
 import type { SentHeaders } from "../../client/http2/request-headers";
@@ -32,6 +32,8 @@ export interface Hello {
   readonly peerUrls: readonly string[];
   /** Whether the member has no data yet. */
   readonly isFresh: boolean;
+  /** The last entry of the member's log. Absent outside managed mode, and up to release 0.6.0. */
+  readonly logEnd?: LogEnd;
 }
 
 /** The header `keelson-peer-urls` is left out if its value would be longer than this. */
@@ -64,6 +66,11 @@ export const refusals = {
     retry: false,
     text: "the member has run in this cluster before, but has lost its data; remove it and add it again",
   },
+  "outdated-copy": {
+    status: 410,
+    retry: true,
+    text: "the member has moved, and this data directory is from before the move; stop this process",
+  },
   superseded: {
     status: 409,
     retry: true,
@@ -94,10 +101,18 @@ export function saysFresh(get: (name: string) => string | undefined): boolean {
   return get(freshHeader) === "1";
 }
 
+const logEndHeader = "keelson-log-end";
+
+function readLogEnd(text: string | undefined): LogEnd | undefined {
+  const [, term, index] = /^(\d{1,15})-(\d{1,15})$/.exec(text ?? "") ?? [];
+  return index === undefined ? undefined : { index: Number(index), term: Number(term) };
+}
+
 /** The headers with which this member introduces itself to another one. */
 export function helloHeaders(identity: PeerIdentity, to: MemberId): SentHeaders {
   const peerUrls = (identity.peerUrls?.() ?? []).filter((url) => peerUrlForm.test(url)).join(",");
   const { oldest, newest } = identity.levels();
+  const logEnd = identity.logEnd?.();
   return [
     ...(peerUrls === "" || peerUrls.length > peerUrlBytesMax
       ? []
@@ -109,6 +124,7 @@ export function helloHeaders(identity: PeerIdentity, to: MemberId): SentHeaders 
     ["keelson-to", hexId(to)],
     ["keelson-incarnation", hexId(identity.incarnation)],
     ...freshHeaders(identity),
+    ...(logEnd === undefined ? [] : [[logEndHeader, `${logEnd.term}-${logEnd.index}`] as const]),
   ];
 }
 
@@ -126,6 +142,7 @@ export function readHello(get: (name: string) => string | undefined): Hello | un
   }
   const [oldest, newest] = [Number(levels[1]), Number(levels[2])];
   if (oldest > newest || from === 0n || to === 0n) return undefined;
+  const logEnd = readLogEnd(get(logEndHeader));
   return {
     levels: { oldest, newest },
     version,
@@ -135,6 +152,7 @@ export function readHello(get: (name: string) => string | undefined): Hello | un
     incarnation,
     peerUrls: readPeerUrls(get("keelson-peer-urls") ?? ""),
     isFresh: saysFresh(get),
+    ...(logEnd && { logEnd }),
   };
 }
 

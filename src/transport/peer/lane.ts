@@ -6,6 +6,7 @@ import type { Duplex } from "node:stream";
 import type { Run } from "../../base/compression/entry-compressor";
 import { compressedDataLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
+import type { LogEnd } from "../../member/ports";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import type { CancelTimer } from "../../base/ports";
 import { Http2ClientSession } from "../../client/http2/client-session";
@@ -79,6 +80,8 @@ export class Lane implements ClientReceiver {
   #pingSentAtMs: number | undefined;
   /** The id of the peer's process run, from the handshake response. Undefined if the peer's release sends no id. */
   #incarnation: bigint | undefined;
+  /** The end of this member's log, as it was sent in the last handshake. */
+  #introducedLogEnd: LogEnd | undefined;
   /** The newest feature level that both members know, from the handshake response. */
   #level = 0;
   #status = 0;
@@ -296,6 +299,7 @@ export class Lane implements ClientReceiver {
       session.destroy(`timed out waiting for a response from ${authority}`),
     );
     session.start();
+    this.#introducedLogEnd = identity.logEnd?.();
     this.#stream = session.request(
       "POST",
       messagePaths[this.name],
@@ -384,9 +388,12 @@ export class Lane implements ClientReceiver {
     const gone = this.#status === 410 && this.#answeredByPeer();
     this.#endSession();
     this.#failed(`rejected (${reason}): ${message}`, retry ? undefined : retryRefusedMs, reason);
-    const { handler } = this.context;
+    const { handler, identity } = this.context;
     if (gone && reason === "removed") handler.removed(this.to);
     if (gone && reason === "lost-data") handler.lostData?.(this.to);
+    // If the handshake was delayed, the entry that the peer misses may have arrived since. The next attempt tells.
+    if (gone && reason === "outdated-copy" && Bun.deepEquals(identity.logEnd?.(), this.#introducedLogEnd))
+      handler.outdatedCopy?.();
   }
 
   #lost(reason: string): void {

@@ -500,6 +500,33 @@ describe("a handshake", () => {
     await connected(one, two);
   });
 
+  test("from an outdated copy is rejected, and does not supersede the member", async () => {
+    const [one, two] = await pair();
+    two.requiredIndex = one.logEnd.index;
+    const copy = await open(1n, { incarnation: 9n });
+    copy.logEnd = { ...one.logEnd, index: one.logEnd.index - 1 };
+    const sinceMs = two.transport.activeSinceMs(1n);
+    copy.start(two);
+    await until("the copy is told", () => copy.outdatedReports > 0);
+    expect([two.transport.activeSinceMs(1n), one.outdatedReports]).toEqual([sinceMs, 0]);
+  });
+
+  test("that is rejected for a log that has grown since is repeated, and the member is not notified", async () => {
+    const [one, two] = [await open(1n), await open(2n)];
+    const introduced = one.logEnd;
+    let refusals = 0;
+    two.isOutdatedCopy = (_id, { index }) => {
+      one.logEnd = { ...introduced, index: introduced.index + 1 };
+      if (index === introduced.index) refusals++;
+      return index === introduced.index;
+    };
+    two.start(one);
+    one.start(two);
+    await connected(one, two);
+    expect(refusals).toBeGreaterThan(0);
+    expect(one.outdatedReports).toBe(0);
+  });
+
   test("from a member's newer process supersedes the older one", async () => {
     const [one, two] = await pair();
     const later = await open(1n, { incarnation: 9n });

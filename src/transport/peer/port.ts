@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import { commonLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
+import type { PeerHandler } from "../../member/ports";
 import { OutputBudget } from "../../proto/http2/output";
 import { warnSeldom, withoutNumbers } from "./context";
 import { answerHeaders, type Hello, readHello, refusalBody, type RefusalReason, refusals } from "./handshake";
@@ -52,7 +53,7 @@ export class PeerPort implements IncomingPort {
 
   /** The reason for refusing a peer handshake. Undefined if the member may connect. */
   judge(hello: Hello | undefined, socket: Duplex): RefusalReason | undefined {
-    const { context, presence } = this.host;
+    const { context } = this.host;
     if (hello === undefined) return "malformed-hello";
     if (context === undefined) return "not-ready";
     const { identity, handler, options } = context;
@@ -67,8 +68,17 @@ export class PeerPort implements IncomingPort {
       if (peerUrls.length > 0) for (const told of [handler, options]) told.stranger?.({ id, peerUrls });
       return "unknown-member";
     }
-    if (hello.isFresh && handler.hasLived?.(hello.from) === true) return "lost-data";
-    if (presence.isSuperseded(hello.from, hello.incarnation)) return "superseded";
+    return this.#judgeProcess(hello, handler);
+  }
+
+  /** The reason for refusing one process of a known member. */
+  #judgeProcess(
+    { from, isFresh, logEnd, incarnation }: Hello,
+    handler: PeerHandler,
+  ): RefusalReason | undefined {
+    if (isFresh && handler.hasLived?.(from) === true) return "lost-data";
+    if (logEnd !== undefined && handler.isOutdatedCopy?.(from, logEnd) === true) return "outdated-copy";
+    if (this.host.presence.isSuperseded(from, incarnation)) return "superseded";
     return undefined;
   }
 

@@ -6,7 +6,7 @@ import { CapturingLogger } from "../../base/test-support";
 import type { PeerMessage } from "../../member/requests/peer-message";
 import { systemClock } from "../../base/system";
 import { type Rng, SeededRng } from "../../base/rng";
-import type { PeerAddress, PeerHandler, Peers } from "../../member/ports";
+import type { LogEnd, PeerAddress, PeerHandler, Peers } from "../../member/ports";
 import type { Clock } from "../../base/ports";
 import type { Metrics } from "../../metrics/metrics";
 import type { TlsSettings } from "../../config/server-options";
@@ -46,6 +46,10 @@ export abstract class StubMember implements PeerHandler {
   /** The ids for which `hasLived` returns true: members that are known to have had data before. */
   readonly livedIds = new Set<bigint>();
   readonly lostDataBy: bigint[] = [];
+  /** A peer whose log ends before this index is an outdated copy. */
+  requiredIndex = 0;
+  outdatedReports = 0;
+  logEnd: LogEnd = { index: 5, term: 2 };
   levels: FeatureLevels = { oldest: 1, newest: 1 };
   compressor: EntryCompressor | undefined;
   isFresh = false;
@@ -68,6 +72,7 @@ export abstract class StubMember implements PeerHandler {
         incarnation: this.options.incarnation ?? 1n,
         peerUrls: () => [this.url],
         isFresh: () => this.isFresh,
+        logEnd: () => this.logEnd,
         levels: () => this.levels,
       },
       this,
@@ -104,6 +109,14 @@ export abstract class StubMember implements PeerHandler {
 
   lostData(by: bigint): void {
     this.lostDataBy.push(by);
+  }
+
+  isOutdatedCopy(_id: bigint, { index }: LogEnd): boolean {
+    return index < this.requiredIndex;
+  }
+
+  outdatedCopy(): void {
+    this.outdatedReports++;
   }
 
   stranger(address: PeerAddress): void {

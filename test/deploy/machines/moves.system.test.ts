@@ -1,13 +1,13 @@
 /** Machines get other addresses, are copied, and are reused. Only a move may take a member's place. */
 import { expect } from "bun:test";
-import { cpSync } from "node:fs";
+import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { noteIn } from "../../../src/config/stored-member";
 import { which } from "../../tools/install";
 import { isFullLevel } from "../../tools/level";
 import { isolatedTest } from "../containers/isolation";
 import type { Machine } from "./machine";
-import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand } from "./readme-cluster";
+import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand, urlOf } from "./readme-cluster";
 
 function machineTest(name: string, count: number, scenario: (cluster: ReadmeCluster) => Promise<void>): void {
   isolatedTest(import.meta.path, name, () => ReadmeCluster.run(count, scenario), ensureCurl);
@@ -20,6 +20,11 @@ const withPeers = (...peers: string[]): string => readmeCommand.replace(founders
 
 function copy(cluster: ReadmeCluster, from: string, to: string): void {
   cpSync(cluster.on(from).home, cluster.on(to).home, { recursive: true });
+}
+
+/** A new member stores the member list, with its own name and address, within two seconds. */
+function untilMembersStored({ home }: Machine): Promise<void> {
+  return eventually(async () => expect(noteIn(join(home, "default.keelson")).members).toHaveLength(3));
 }
 
 const decided = /lists no|admitted as a learner|opened the state database|cannot add/;
@@ -36,6 +41,7 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
   await cluster.start();
   const ids = await cluster.untilVoters(founders);
   const listed = await cluster.keelson("ctl member list");
+  await untilMembersStored(cluster.on("db-3"));
   await cluster.on("db-3").stop();
   copy(cluster, "db-3", "db-4");
   cluster.on("db-4").start(withPeers("db-4", "db-5") + flags);
@@ -68,6 +74,7 @@ fullLevelTest(
   async (cluster) => {
     await cluster.start();
     const old = cluster.on("db-3");
+    await untilMembersStored(old);
     await old.stop();
     copy(cluster, "db-3", "db-4");
     cluster.on("db-4").start(withPeers("db-1", "db-2", "db-4"));
@@ -83,6 +90,48 @@ fullLevelTest(
     await setLink("up");
     await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
     await eventually(async () => expect(await cluster.get("db-4", "/api/v1/kv/greeting")).toBe("hello"));
+  },
+);
+
+machineTest(
+  "the data that a moved member left behind does not vote after a power cut",
+  4,
+  async (cluster) => {
+    await cluster.start();
+    await untilMembersStored(cluster.on("db-3"));
+    await cluster.on("db-3").stop();
+    copy(cluster, "db-3", "db-4");
+    const movedCommand = withPeers("db-1", "db-2", "db-4");
+    cluster.on("db-4").start(movedCommand);
+    // Only a snapshot shows when the leader has recorded the move.
+    const snapshot = join(cluster.on("db-2").home, "snapshot.db");
+    await eventually(async () => {
+      const connection = `--cluster-secret-file cluster.secret --endpoints ${urlOf("db-1")}`;
+      await cluster.on("db-2").run(`keelson ctl snapshot save ${snapshot} ${connection} 2>&1`);
+      expect(/acknowledged\\+":\{/.test(readFileSync(snapshot, "latin1"))).toBe(true);
+    });
+    await eventually(async () => expect(await cluster.get("db-2", "/api/v1/kv/greeting")).toBe("hello"));
+    await cluster.on("db-2").stop();
+    await eventually(async () =>
+      expect(await cluster.keelson("ctl put greeting acknowledged")).toContain("OK"),
+    );
+    for (const name of ["db-1", "db-4"]) await cluster.on(name).stop();
+
+    // These two would be a majority, and neither has the last write.
+    for (const name of ["db-2", "db-3"]) cluster.on(name).start(readmeCommand);
+    await cluster.untilWaiting("db-3", "its data is from before the member moved");
+    cluster.on("db-1").start(readmeCommand);
+    cluster.on("db-4").start(movedCommand);
+    for (const name of ["db-1", "db-2", "db-4"])
+      await eventually(async () =>
+        expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("acknowledged"),
+      );
+    await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
+
+    // The old machine has the member's host name, but must not keep the member from restarting.
+    await cluster.on("db-4").stop();
+    cluster.on("db-4").start(movedCommand);
+    await eventually(async () => expect(await cluster.get("db-4", "/readyz")).toBe("ok\n"));
   },
 );
 
@@ -188,10 +237,7 @@ async function moveTwoMembers(cluster: ReadmeCluster, isByAddress: boolean): Pro
     ["db-2", "10.88.9.2"],
   ] as const) {
     const machine = cluster.on(name);
-    // A member that has just joined stores its own address within two seconds.
-    await eventually(async () =>
-      expect(noteIn(join(machine.home, "default.keelson")).members).toHaveLength(3),
-    );
+    await untilMembersStored(machine);
     await machine.stop();
     await changeAddress(machine, address);
     // DNS has only the old address, and does not know the new name.

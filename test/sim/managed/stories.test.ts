@@ -629,6 +629,31 @@ test("a copy that starts before its peers answer is not repaired in place of the
   });
 });
 
+test("the data that a moved member left behind does not vote, even if no leader remembers the member", () => {
+  play({}, (story, simulation) => {
+    const { leader } = story;
+    const [moved, other] = story.followers as [Machine, Machine];
+    const { id } = moved.member!;
+    story.start(moved);
+    const leftBehind = moved.image();
+    story.settles();
+    // The simulator keeps each id on one machine, so only the registered address changes.
+    story.call(leader, (member) => member.updateMember(id, ["http://elsewhere:2380"]));
+    story.until(() => other.member!.managed.record?.moves?.[0]?.acknowledged !== undefined);
+    // A killed member applies its log again only when a leader tells it to, so wait until the record is on disk.
+    simulation.pass(10_000);
+    simulation.restart(other, false, 3_000);
+    simulation.pass(2_000);
+    // Only these two have the latest writes.
+    simulation.restart(leader, false, 30_000);
+    story.harm(moved, () => moved.replaceVolume(leftBehind));
+    simulation.pass(20_000);
+    expect(simulation.leader()).toBeUndefined();
+    expect(moved.node!.waiting!.message).toContain("its data is from before the member moved");
+    story.settles(120_000);
+  });
+});
+
 test("members with swapped volumes wait, and can be repaired after the volumes are swapped back", () => {
   play({}, (story, simulation) => {
     const pair = story.followers as [Machine, Machine];
