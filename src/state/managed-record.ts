@@ -76,9 +76,11 @@ const MoveShape = Type.Object({
   memberId: Id,
   /** The member's new address. */
   peerUrl: Type.String(),
-  /** A log index at or after the change of the address. Removed when the member has acknowledged it. */
+  /** See `ManagedOptions.machine`. Absent until the member has reported it. */
+  machine: optional(Type.String()),
+  /** A log index after the move. Removed when the member has acknowledged it. */
   awaitedIndex: optional(Type.Integer()),
-  /** A committed entry that the member acknowledged after a change of its address. */
+  /** A committed entry that the member acknowledged after a move. */
   acknowledged: optional(Type.Object({ index: Type.Integer(), term: Type.Integer() })),
 });
 /** The latest change of a member's address (`member/managed/moves.ts`). */

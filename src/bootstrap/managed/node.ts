@@ -40,6 +40,7 @@ import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./rest
 import {
   copyRefusal,
   findOriginal,
+  hasOutdatedData,
   hasPeerForRepair,
   isRestoringFounder,
   judgeMembership,
@@ -86,8 +87,8 @@ export class ManagedNode {
   #sawLeaderAtMs: number | undefined;
   /** Lasts until the process exits, or the next election or restart of a peer would lift it. */
   #refusal: Waiting | undefined;
-  /** The process that took precedence over this one at startup. The refusal ends if that one is rolled back. */
-  #original: Hello | undefined;
+  /** The peer URL of the process that took precedence at startup. The refusal ends if its data turns out to be outdated. */
+  #originalUrl: string | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
@@ -288,7 +289,7 @@ export class ManagedNode {
   /** Takes one step. Resolves with undefined if the next one can follow at once. */
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
-    if (await this.#isOriginalRolledBack()) this.#refusal = this.#original = undefined;
+    if (await this.#isOriginalOutdated()) this.#refusal = this.#originalUrl = undefined;
     if (this.#refusal !== undefined) return this.#refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
@@ -300,12 +301,16 @@ export class ManagedNode {
     return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
   }
 
-  /** If a moved member and its old machine start together, the old one goes first until a peer rejects its data. */
-  async #isOriginalRolledBack(): Promise<boolean> {
-    if (this.#original === undefined) return false;
-    const { incarnation, peerUrls } = this.#original;
-    const found = await this.#contacts.survey(surveyTimeoutMs, undefined, peerUrls);
-    return this.#othersIn(found).some((one) => one.incarnation === incarnation && one.isRolledBack === true);
+  /** If a moved member and its old machine start together, the old one goes first. Its data shows only later. */
+  async #isOriginalOutdated(): Promise<boolean> {
+    if (this.#originalUrl === undefined) return false;
+    const { answers } = await this.#contacts.survey(surveyTimeoutMs, undefined, [this.#originalUrl]);
+    const original = answers.get(this.#originalUrl);
+    return original !== undefined && this.#hasOutdatedData(original);
+  }
+
+  #hasOutdatedData(other: Hello): boolean {
+    return hasOutdatedData(other, this.#volume.note, () => (this.#idleLog ??= this.#readIdleLog())?.end);
   }
 
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
@@ -415,9 +420,9 @@ export class ManagedNode {
     }
     const memberId = hexId(identity.memberId);
     const found = await this.#contacts.surveyCluster(this.#startCheckTimeoutMs(), clusterId, memberId);
-    const hellos = this.#othersIn(found);
+    const hellos = this.#othersIn(found).filter((other) => !this.#hasOutdatedData(other));
     this.#refusal = copyRefusal(hellos, this.#volume.note, this.#options);
-    this.#original = findOriginal(hellos, this.#volume.note, this.#options);
+    this.#originalUrl = findOriginal(hellos, this.#volume.note, this.#options)?.peerUrls[0];
     if (this.#refusal !== undefined) return this.#refusal;
     const obstacle =
       (await this.#strangerObstacle(found)) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));

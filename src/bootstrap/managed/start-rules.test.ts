@@ -4,6 +4,7 @@ import type { TroubleCause } from "../../member/managed/protocol";
 import type { Hello } from "./messages";
 import {
   copyRefusal,
+  hasOutdatedData,
   hasPeerForRepair,
   isRestoringFounder,
   judgeMembership,
@@ -103,6 +104,22 @@ test.each<[string, Hello, boolean]>([
   ["another member does not", running("b"), false],
 ])("a repair: %s", (_, other, isRefused) => {
   expect(repairRefusal([other], usedNote, options) !== undefined).toBe(isRefused);
+});
+
+const ownEnd = { index: 9, term: 2 };
+const older = { logEnd: { index: 8, term: 2 } };
+
+test.each<[string, Hello, boolean]>([
+  ["a shorter log", running("a", older), true],
+  ["a longer log of an earlier term", running("a", { logEnd: { index: 50, term: 1 } }), true],
+  ["a rolled-back log", peer("a", { memberId: "a", isRolledBack: true }), true],
+  ["an equal log", running("a", { logEnd: ownEnd }), false],
+  ["an unknown log", peer("a", { memberId: "a", isStarting: true }), false],
+  ["another member's log", running("b", older), false],
+  ["another fork's log", running("a", { ...older, forkId: "f" }), false],
+  ["another cluster's log", running("a", { ...older, id: "other" }), false],
+])("whether %s is outdated", (_, other, expected) => {
+  expect(hasOutdatedData(other, usedNote, () => ownEnd)).toBe(expected);
 });
 
 const acknowledged = { index: 7 };

@@ -10,8 +10,9 @@
 import { membersIdle } from "../../member/managed/lost-quorum";
 import type { Acknowledged, Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberOptions } from "../../member/member";
+import { isNewer } from "./forcing";
 import type { NodeOptions } from "./io";
-import type { Formation, Hello } from "./messages";
+import type { Formation, Hello, LogEnd } from "./messages";
 import { restoredDataOf } from "./restored-data";
 import {
   acknowledgementsOf,
@@ -168,6 +169,24 @@ export function findOriginal(
   return others.find((other) => hasSameMember(other) && goesFirst(other, isOnOwnMachine));
 }
 
+/**
+ * Whether another process has an older state of this member, as the machine that a moved member has left does. A copy is
+ * never ahead of its original, so this process is not a copy of that one. `ownLogEnd` scans the log.
+ */
+export function hasOutdatedData(
+  other: Hello,
+  { member, fork }: VolumeNote,
+  ownLogEnd: () => LogEnd | undefined,
+): boolean {
+  if (member === undefined || other.memberId !== member.memberId) return false;
+  if (other.isRolledBack === true) return true;
+  const { id, forkId, logEnd } = other.cluster ?? {};
+  const hasSameHistory = id === member.clusterId && forkId === (fork?.id ?? "");
+  if (!hasSameHistory || logEnd === undefined) return false;
+  const own = ownLogEnd();
+  return own !== undefined && isNewer(own, logEnd);
+}
+
 function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
   const isRunning = other.cluster !== undefined;
   if (isRunning) return true;
@@ -215,5 +234,15 @@ export function managedOptionsOf(
     hadData,
   };
   const forcedOn = forceNewCluster === true ? name : undefined;
-  return { size, hasPartialList, isOutsideKubernetes, usesDns: settleMs > 0, formed, fork, forcedOn };
+  const machine = [options.hostName, options.peerUrls[0]].join(" ");
+  return {
+    machine,
+    size,
+    hasPartialList,
+    isOutsideKubernetes,
+    usesDns: settleMs > 0,
+    formed,
+    fork,
+    forcedOn,
+  };
 }

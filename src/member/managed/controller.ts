@@ -442,7 +442,8 @@ export class Controller {
       applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>
         wantsFreePlace ? [name] : [],
       ),
-      appliedIndex: state.appliedIndex,
+      lastIndex: raft.briefStatus().lastIndex,
+      machineOf: (id) => probes.answerOf(id)?.machine,
       acknowledgedBy: (id) => acknowledgedBy(raft, id),
       isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,

@@ -13,7 +13,10 @@ export interface Facts {
   readonly featureLevel: number;
   /** In log time. */
   readonly nowMs: number;
-  readonly appliedIndex: LogIndex;
+  /** The end of the leader's log. */
+  readonly lastIndex: LogIndex;
+  /** The machine that the member reported in the latest probe. */
+  machineOf(id: MemberId): string | undefined;
   /** The last committed entry that the member has acknowledged to this leader. */
   acknowledgedBy(id: MemberId): Acknowledged | undefined;
   isRemoved(id: MemberId): boolean;

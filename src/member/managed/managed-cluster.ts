@@ -346,7 +346,11 @@ export class ManagedCluster {
     if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];
-    const flags = managed && { size: managed.size, hasPartialList: managed.hasPartialList === true };
+    const flags = managed && {
+      size: managed.size,
+      ...(managed.machine !== undefined && { machine: managed.machine }),
+      hasPartialList: managed.hasPartialList === true,
+    };
     const fork = managed?.fork && { fork: managed.fork };
     return { ...flags, ...this.recoveryFlags, ...fork, isHealthy, appliedIndex: state.appliedIndex, notices };
   }

@@ -14,11 +14,12 @@ const entry = { index: 21, term: 3 };
 const confirmed: Move = { memberId: "a", peerUrl: newUrl, acknowledged: entry };
 
 /** The moves that the leader writes if the only member is at `peerUrl`. */
-function movesAfter(moves: Move[], peerUrl: string, acknowledged?: Acknowledged) {
+function movesAfter(moves: Move[], peerUrl: string, acknowledged?: Acknowledged, machine?: string) {
   return newMoves({
     record: { ...record, moves },
     members: [create(MemberSchema, { ID: 10n, name: "a", peerURLs: [peerUrl] })],
-    appliedIndex: 20,
+    lastIndex: 19,
+    machineOf: () => machine,
     acknowledgedBy: () => acknowledged,
   })?.record.moves;
 }
@@ -42,6 +43,13 @@ test.each([undefined, { index: 19, term: 3 }, { index: 21 }])(
 
 test("a move back to the first address keeps the earlier entry until it is confirmed", () => {
   expect(movesAfter([confirmed], oldUrl)).toEqual([{ ...confirmed, peerUrl: oldUrl, awaitedIndex: 20 }]);
+});
+
+test("a member whose address was registered in advance moves again when it reports another machine", () => {
+  const early = { ...confirmed, machine: "old" };
+  expect(movesAfter([early], newUrl, entry, "old")).toBeUndefined();
+  expect(movesAfter([early], newUrl, undefined, undefined)).toBeUndefined();
+  expect(movesAfter([early], newUrl, entry, "new")).toEqual([{ ...early, machine: "new", awaitedIndex: 20 }]);
 });
 
 test("the move of a removed member is dropped", () => {

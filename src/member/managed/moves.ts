@@ -11,25 +11,28 @@ import type { LogEnd } from "../ports";
 import type { Facts, Update } from "./facts";
 import type { Acknowledged } from "./protocol";
 
+type MoveFacts = Pick<Facts, "record" | "members" | "lastIndex" | "acknowledgedBy" | "machineOf">;
+
 /** Returns the record with the next change of its moves, or undefined if they are up to date. */
-export function newMoves(
-  facts: Pick<Facts, "record" | "members" | "appliedIndex" | "acknowledgedBy">,
-): Update | undefined {
+export function newMoves(facts: MoveFacts): Update | undefined {
   const { record, members } = facts;
   const known = record.moves ?? [];
   const moves = members.flatMap(({ ID, name, peerURLs }): Move | [] => {
     const [memberId, peerUrl] = [hexId(ID), peerURLs[0]!];
     const move = known.find((one) => one.memberId === memberId);
-    if (move?.peerUrl === peerUrl) return confirmed(move, facts.acknowledgedBy(ID));
+    // An operator may register the new address first, and move the data later. So each change counts as a move.
+    const machine = facts.machineOf(ID) ?? move?.machine;
+    if (move?.peerUrl === peerUrl && move.machine === machine)
+      return confirmed(move, facts.acknowledgedBy(ID));
     // A name at a new address may also belong to a replacement, which does not have its old machine's id. That is harmless.
     const hadOtherAddress = record.addresses?.some((one) => one.name === name && one.peerUrl !== peerUrl);
     if (move === undefined && hadOtherAddress !== true) return [];
-    return { ...move, memberId, peerUrl, awaitedIndex: facts.appliedIndex };
+    return { ...move, memberId, peerUrl, machine, awaitedIndex: facts.lastIndex + 1 };
   });
   return Bun.deepEquals(moves, known) ? undefined : { record: { ...record, moves } };
 }
 
-/** An entry from before the change of the address proves nothing, because the old directory may have it too. */
+/** An entry from before the move proves nothing, because the old directory may have it too. */
 function confirmed(move: Move, acknowledged: Acknowledged | undefined): Move {
   const { awaitedIndex, ...rest } = move;
   if (awaitedIndex === undefined || acknowledged?.term === undefined) return move;

@@ -171,6 +171,8 @@ export type ListedPeer = Static<typeof ListedPeerShape>;
 
 /** What a member answers to the leader's probe. */
 export const ProbeShape = Type.Object({
+  /** See `ManagedOptions.machine`. Absent up to release 0.6.0. */
+  machine: Type.Optional(Type.String()),
   /** Its `--cluster-size`. Absent if it does not run in managed mode. */
   size: Type.Optional(Type.Integer({ minimum: 1 })),
   /** True if its `--peers` is too short to form a cluster. */
@@ -190,6 +192,8 @@ export const ProbeShape = Type.Object({
 export type Probe = Static<typeof ProbeShape>;
 
 export interface ManagedOptions {
+  /** The host name and the advertised peer URL. The leader notices a move when this text changes. */
+  readonly machine?: string;
   /** `--cluster-size`. It counts only when the cluster becomes managed. */
   readonly size: number;
   /** Whether `--peers` is a fixed list that is too short to form a cluster, or a DNS name. */
