@@ -24,7 +24,7 @@ export function newMoves(facts: MoveFacts): Update | undefined {
     const machine = facts.machineOf(ID) ?? move?.machine;
     if (move?.peerUrl === peerUrl && move.machine === machine)
       return confirmed(move, facts.acknowledgedBy(ID));
-    // A name at a new address may also belong to a replacement, which does not have its old machine's id. That is harmless.
+    // This also matches a replacement with the same name. That is harmless, because the old machine has another id.
     const hadOtherAddress = record.addresses?.some((one) => one.name === name && one.peerUrl !== peerUrl);
     if (move === undefined && hadOtherAddress !== true) return [];
     return { ...move, memberId, peerUrl, machine, awaitedIndex: facts.lastIndex + 1 };
