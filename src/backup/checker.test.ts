@@ -235,7 +235,7 @@ describe("a destination that responds slowly", () => {
 
   test("has its large segments read one at a time", async () => {
     const rounds = await roundTrips(await withSegments(9, () => randomBytes(200_000).toString("hex")));
-    // It starts with the nine segments that the previous check has not read.
+    // A check resumes where the previous one ended, so it reads the nine large segments first.
     expect(rounds.slice(0, 9)).toEqual(Array(9).fill(1));
   });
 

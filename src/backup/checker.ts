@@ -17,7 +17,7 @@ const bytesPerCheck = 8 * 1024 ** 2;
 const segmentsPerCheck = 100;
 /** A check that a user asks for may read this many times more. */
 const requestedFactor = 8;
-/** The round trip takes most of the time to read a segment of up to this size. */
+/** Up to this size, the time to read a segment depends on latency rather than bandwidth. */
 const smallSegmentBytesMax = 128 * 1024;
 const rereadIntervalMsMax = 24 * 3_600_000;
 

@@ -47,7 +47,7 @@ export class Runner {
   /** An upload removes nothing and may take hours, so checks run beside it. */
   readonly #checksDuringUpload = new Queue();
   readonly #archives = new Queue();
-  /** The queued and running backups. They are counted apart from checks, which clients can request without a pause. */
+  /** The queued and running backups. Checks are not counted, so that frequent checks cannot starve backups. */
   #pendingBackups = 0;
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;

@@ -53,7 +53,7 @@ export function isBackupOwed(progress: Progress, dueMs: number | undefined): boo
 /** All times are on the monotonic clock, and are `-Infinity` for work that this leader must regard as never done. */
 export interface WorkFacts {
   readonly nowMs: number;
-  /** Whether no such work is pending, and any delay after a failure has passed. */
+  /** For each kind of work: whether none is pending, and its backoff has ended. */
   readonly canStart: Readonly<Record<Work, boolean>>;
   /** The destination has no series yet, or {@link needsNewBase} or {@link isBackupOwed} holds. */
   readonly needsBackup: boolean;

@@ -85,7 +85,7 @@ export class ManagedNode {
   #trouble: Trouble | undefined;
   /** Set while the data is damaged but can still vote: when a leader was last seen. */
   #sawLeaderAtMs: number | undefined;
-  /** Normally lasts until the process exits. Otherwise, the next election or restart of a peer would lift it. */
+  /** Why the member must not start. It is not checked again, because a peer's restart would hide the cause. See `#originalUrl` for the exception. */
   #refusal: Waiting | undefined;
   /** The peer URL of the process that took precedence at startup. The refusal ends if its data turns out to be outdated. */
   #originalUrl: string | undefined;
@@ -301,7 +301,7 @@ export class ManagedNode {
     return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
   }
 
-  /** If a moved member and its old machine start together, the old one goes first, because it reports its log only once it runs. */
+  /** A process reports its log only once its member runs, so one that took precedence may later turn out to be outdated. */
   async #isOriginalOutdated(): Promise<boolean> {
     if (this.#originalUrl === undefined) return false;
     const { answers } = await this.#contacts.survey(surveyTimeoutMs, undefined, [this.#originalUrl]);

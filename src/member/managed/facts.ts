@@ -13,7 +13,7 @@ export interface Facts {
   readonly featureLevel: number;
   /** In log time. */
   readonly nowMs: number;
-  /** The end of the leader's log. */
+  /** The index of the last entry in the leader's log. */
   readonly lastIndex: LogIndex;
   /** The machine that the member reported in the latest probe. */
   machineOf(id: MemberId): string | undefined;

@@ -20,7 +20,7 @@ export function newMoves(facts: MoveFacts): Update | undefined {
   const moves = members.flatMap(({ ID, name, peerURLs }): Move | [] => {
     const [memberId, peerUrl] = [hexId(ID), peerURLs[0]!];
     const move = known.find((one) => one.memberId === memberId);
-    // An operator may register the new address first, and move the data later. So each change counts as a move.
+    // An operator may register the new URL before moving the data, so a change of machine also counts as a move.
     const machine = facts.machineOf(ID) ?? move?.machine;
     if (move?.peerUrl === peerUrl && move.machine === machine)
       return confirmed(move, facts.acknowledgedBy(ID));

@@ -391,7 +391,7 @@ export class Lane implements ClientReceiver {
     const { handler, identity } = this.context;
     if (gone && reason === "removed") handler.removed(this.to);
     if (gone && reason === "lost-data") handler.lostData?.(this.to);
-    // If the handshake was delayed, the entry that the peer misses may have arrived since. The next attempt tells.
+    // Ignore the refusal if the log has changed since the handshake: it may now have the required entry. The retry decides.
     if (gone && reason === "outdated-copy" && Bun.deepEquals(identity.logEnd?.(), this.#introducedLogEnd))
       handler.outdatedCopy?.();
   }

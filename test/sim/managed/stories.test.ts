@@ -644,7 +644,7 @@ test("the data that a moved member left behind does not vote, even if no leader 
     simulation.pass(10_000);
     simulation.restart(other, false, 3_000);
     simulation.pass(2_000);
-    // Only these two have the latest writes.
+    // Only the leader and the moved member have the writes since `other` stopped.
     simulation.restart(leader, false, 30_000);
     story.harm(moved, () => moved.replaceVolume(leftBehind));
     simulation.pass(20_000);
