@@ -232,18 +232,20 @@ describe("a port that has no handlers yet", () => {
     await new Promise((resolve) => gone.on("close", resolve).resume());
     const eager = await tcp(port);
     eager.write("POST /eager HTTP/1.1\r\nhost: x\r\ncontent-length: 100000000\r\n\r\n");
-    let taken = true;
-    for (let sent = 0; sent < 64 && taken; sent++) taken = eager.write(Buffer.alloc(1024 ** 2));
+    // This is far more than the kernel's buffers hold, so some of it stays here unless the port keeps reading.
+    eager.write(Buffer.alloc(64 * 1024 ** 2));
     await Bun.sleep(100);
     expect(eager.writableLength).toBeGreaterThan(0);
     const asked: (string | undefined)[] = [];
-    const listener = ports.open({
-      http: createHttpServer((request, response) => {
-        asked.push(request.url);
-        response.end();
-      }),
+    const server = createHttpServer((request, response) => {
+      asked.push(request.url);
+      response.end();
     });
+    let heldBytes = 0;
+    server.prependListener("connection", (socket) => (heldBytes += socket.bytesRead));
+    const listener = ports.open({ http: server });
     await until("the one that waits is served", () => asked.includes("/eager"));
+    expect(heldBytes).toBeWithin(1, 4 * 1024 ** 2);
     expect(asked).toEqual(["/eager"]);
     eager.destroy();
     await until("nobody is left", () => listener.counts().open === 0);
