@@ -13,13 +13,14 @@ export class RolledBackError extends Error {
 
 /**
  * The last committed entry that `id` has acknowledged to this leader. Uncommitted entries prove nothing, because a later
- * leader may have replaced them.
+ * leader may have replaced them. The leader itself acknowledges an entry by syncing it, which can happen after the commit.
  */
 export function acknowledgedBy(raft: Raft, id: MemberId): Acknowledged | undefined {
-  const { progress, commit } = raft.status();
-  const follower = progress.find((one) => one.id === id);
-  if (follower === undefined) return undefined;
-  const index = Math.min(follower.match, commit);
+  const { id: self, role, persisted, progress, commit } = raft.status();
+  if (role !== "leader") return undefined;
+  const synced = id === self ? persisted : progress.find((one) => one.id === id)?.match;
+  if (synced === undefined) return undefined;
+  const index = Math.min(synced, commit);
   const term = raft.termAt(index);
   return term === undefined ? { index } : { index, term };
 }

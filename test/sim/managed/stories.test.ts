@@ -7,8 +7,8 @@ import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Hello } from "../../../src/bootstrap/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
-import { dataDirectory, type Machine } from "./machine";
-import { flipLogBit, never, play } from "./story";
+import { dataDirectory, type Machine, type VolumeImage } from "./machine";
+import { flipLogBit, never, play, type Story } from "./story";
 
 const filesOf = (machine: Machine) => machine.host.disk.list(dataDirectory);
 
@@ -629,30 +629,45 @@ test("a copy that starts before its peers answer is not repaired in place of the
   });
 });
 
-test("the data that a moved member left behind does not vote, even if no leader remembers the member", () => {
-  play({}, (story, simulation) => {
-    const { leader } = story;
-    const [moved, other] = story.followers as [Machine, Machine];
-    const { id } = moved.member!;
-    story.start(moved);
-    const leftBehind = moved.image();
-    story.settles();
-    // The simulator keeps each id on one machine, so only the registered address changes.
-    story.call(leader, (member) => member.updateMember(id, ["http://elsewhere:2380"]));
-    story.until(() => other.member!.managed.record?.moves?.[0]?.acknowledged !== undefined);
-    // A killed member applies its log again only when a leader tells it to, so wait until the record is on disk.
-    simulation.pass(10_000);
-    simulation.restart(other, false, 3_000);
-    simulation.pass(2_000);
-    // Only the leader and the moved member have the writes since `other` stopped.
-    simulation.restart(leader, false, 30_000);
-    story.harm(moved, () => moved.replaceVolume(leftBehind));
-    simulation.pass(20_000);
-    expect(simulation.leader()).toBeUndefined();
-    expect(moved.node!.waiting!.message).toContain("its data is from before the member moved");
-    story.settles(120_000);
-  });
-});
+/** Registers another address for `moved`, and returns its volume from before that. */
+function move(story: Story, moved: Machine, role: string): VolumeImage {
+  const { id } = moved.member!;
+  story.start(moved);
+  const leftBehind = moved.image();
+  story.settles();
+  if (role === "leader") {
+    story.until(() => moved.member !== undefined);
+    story.call(story.leader, (member) => member.priority.moveForOperator(id));
+  }
+  expect(story.leader === moved).toBe(role === "leader");
+  // The simulator keeps each id on one machine, so only the registered address changes.
+  story.call(story.leader, (member) => member.updateMember(id, ["http://elsewhere:2380"]));
+  story.until(() => story.simulation.judge.record!.moves?.[0]?.acknowledged !== undefined, 5_000);
+  // A killed member applies its log again only when a leader tells it to, so wait until the record is on disk.
+  story.simulation.pass(10_000);
+  return leftBehind;
+}
+
+test.each(["leader", "follower"])(
+  "the data that a moved %s left behind does not vote, even if no leader remembers the member",
+  (role) => {
+    play({}, (story, simulation) => {
+      const first = story.leader;
+      const [moved, lagging] = story.followers as [Machine, Machine];
+      const leftBehind = move(story, moved, role);
+      simulation.restart(lagging, false, 3_000);
+      simulation.pass(2_000);
+      // Only `first` and the moved member have the writes since `lagging` stopped.
+      simulation.restart(first, false, 30_000);
+      story.harm(moved, () => moved.replaceVolume(leftBehind));
+      simulation.pass(20_000);
+      expect(simulation.leader()).toBeUndefined();
+      expect(moved.node!.waiting!.message).toContain("its data is from before the member moved");
+      story.wipe(moved);
+      story.settles(120_000);
+    });
+  },
+);
 
 test("members with swapped volumes wait, and can be repaired after the volumes are swapped back", () => {
   play({}, (story, simulation) => {
