@@ -10,6 +10,7 @@ import {
   awaitedNames,
   compareNames,
   type Facts,
+  formerAddresses,
   idOf,
   isExcluded,
   memberOf,
@@ -120,11 +121,24 @@ function holderObstacle(old: MemberRecord, request: JoinRequest, facts: Facts): 
     return { reason: "duplicate", message };
   }
   const hasMoved = !old.peerURLs.some((url) => request.peerUrls.includes(url));
-  if (!hasMoved || facts.silentMs(old.ID) >= movedMs) return undefined;
+  if (!hasMoved) return undefined;
+  if (isLeftBehind(request, facts)) {
+    const message =
+      `${holder} has the same name, and this data was left at its previous address; stop this process. ` +
+      "If that member is lost, move this data directory aside and restart";
+    return { reason: "duplicate", message };
+  }
+  if (facts.silentMs(old.ID) >= movedMs) return undefined;
   const message =
     `${holder} has the same name; it will be replaced after it has been unreachable for ` +
     `${formatDurationMs(movedMs)}`;
   return { reason: "duplicate", message };
+}
+
+/** Whether the applicant has old data, and runs at an address from which the member with its name has moved. */
+function isLeftBehind({ name, peerUrls, clusterId }: JoinRequest, facts: Facts): boolean {
+  const hasData = clusterId !== undefined;
+  return hasData && formerAddresses(facts).some((one) => one.name === name && peerUrls.includes(one.peerUrl));
 }
 
 /** Why the member `name` cannot be repaired now. Does not check the quorum. */

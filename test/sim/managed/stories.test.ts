@@ -669,6 +669,20 @@ test.each(["leader", "follower"])(
   },
 );
 
+test("the data that a moved member left behind does not replace it during an outage", () => {
+  play({}, (story, simulation) => {
+    const moved = story.followers[0]!;
+    const leftBehind = move(story, moved, "follower");
+    story.harm(moved, () => moved.replaceVolume(leftBehind));
+    // This is longer than the minute after which an empty volume may replace a member at another address.
+    simulation.pass(90_000);
+    expect(story.steps).toEqual([]);
+    expect(moved.node!.waiting!.message).toContain("this data was left at its previous address");
+    story.wipe(moved);
+    story.settles();
+  });
+});
+
 test("members with swapped volumes wait, and can be repaired after the volumes are swapped back", () => {
   play({}, (story, simulation) => {
     const pair = story.followers as [Machine, Machine];
