@@ -7,7 +7,7 @@ import type { MemberWith } from "../../member/member";
 import { Announcer } from "./announcer";
 import { ForeignPeers, foreignWaiting } from "./foreign-peers";
 import type { NodeIo, NodeOptions } from "./io";
-import { findMovedPeers, registerMovedPeers } from "./moved-peers";
+import { followMovedPeers } from "./moved-peers";
 import { noticesOf } from "./notices";
 import {
   acknowledgementsOf,
@@ -114,16 +114,14 @@ export class Supervision {
     try {
       await this.#rememberMembers();
       const isInDoubt = this.#updateDoubt();
-      if (isInDoubt || this.#peers.isDue || this.#isClaimedSoleVoter) {
+      const hasMovedPeers = member.movedPeers.list().length > 0;
+      if (isInDoubt || hasMovedPeers || this.#peers.isDue || this.#isClaimedSoleVoter) {
         const found = await this.#askPeers();
         if (isInDoubt) await this.#lookForCluster(found);
-        if (member.managed.isLeaderless && !this.#isOver) findMovedPeers(member, found, this.#forkId);
+        this.#followMovedPeers(found);
         if (!(await this.#yieldsToRivals(found, servingRivalRounds))) await this.#registerAddress(found);
       }
       if (this.#isOver) return;
-      registerMovedPeers(member, (error) =>
-        this.#warn("cannot register the new address of a peer", { error: messageOf(error) }),
-      );
       if (this.#setAside.length > 0) this.#setAside = this.volume.setAside();
       this.#showNotices();
       this.#showRecoveryFlags();
@@ -153,7 +151,8 @@ export class Supervision {
 
   async #askPeers(): Promise<PeerSurvey> {
     const { id, clusterId } = this.member;
-    const found = await this.contacts.survey(intervalMs, hexId(id));
+    const movedUrls = this.member.movedPeers.list().flatMap(({ peerUrls }) => peerUrls);
+    const found = await this.contacts.survey(intervalMs, hexId(id), movedUrls);
     const hasFixedList = this.options.settleMs === 0;
     if (hasFixedList && found.problem === undefined)
       this.#listedPeers = listedPeersOf(
@@ -163,6 +162,13 @@ export class Supervision {
         this.#listedPeers,
       );
     return found;
+  }
+
+  #followMovedPeers(found: PeerSurvey): void {
+    if (this.#isOver) return;
+    followMovedPeers(this.member, found, this.#forkId, (error) =>
+      this.#warn("cannot register the new address of a peer", { error: messageOf(error) }),
+    );
   }
 
   /** A member that was removed or rolled back may have no connection over which it could learn that. */

@@ -1,5 +1,6 @@
 /** Assembles membership, leadership and the feature level. */
 import { newestLevel } from "../../base/feature-level";
+import type { MemberId } from "../../base/ids";
 import { managedKind, managedName } from "../../state/managed-record";
 import { isCurrent } from "../backlog";
 import { ClusterChanges } from "../membership/cluster-changes";
@@ -15,7 +16,7 @@ import type { RequestParts } from "./requests";
 export interface ClusterParts {
   readonly directory: PeerDirectory;
   /** The members that were found at an address that is not registered yet. */
-  readonly movedPeers: { add(address: PeerAddress): void; list(): PeerAddress[] };
+  readonly movedPeers: { add(address: PeerAddress): void; remove(id: MemberId): void; list(): PeerAddress[] };
   readonly leaderTransfer: LeaderTransfer;
   readonly featureLevel: FeatureLevel;
   readonly guard: QuorumGuard;
@@ -83,6 +84,10 @@ export function assembleCluster(
     movedPeers: {
       add(address) {
         directory.move(address);
+        peers.setMembers(directory.addresses());
+      },
+      remove(id) {
+        directory.cancelMove(id);
         peers.setMembers(directory.addresses());
       },
       list: () => directory.moved(),

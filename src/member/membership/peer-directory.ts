@@ -78,6 +78,11 @@ export class PeerDirectory {
     this.#moved.set(to.id, { from: this.#registered(to.id), to });
   }
 
+  /** Uses the registered address again. */
+  cancelMove(id: MemberId): void {
+    this.#moved.delete(id);
+  }
+
   moved(): PeerAddress[] {
     for (const [id, { from }] of this.#moved) if (from !== this.#registered(id)) this.#moved.delete(id);
     return [...this.#moved.values()].map(({ to }) => to);
