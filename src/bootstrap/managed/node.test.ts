@@ -24,6 +24,8 @@ interface Peer {
 
 interface StartOptions extends Partial<NodeOptions> {
   readonly disk?: SimulatedDisk;
+  /** Whether the previous process found damage in the database. */
+  readonly isDamaged?: boolean;
   readonly restore?: (disk: SimulatedDisk) => RestoreHook;
 }
 
@@ -37,7 +39,10 @@ class Site {
   isCut = (_from: string, _url: string): boolean => false;
   readonly #nodes = new Map<string, ManagedNode>();
 
-  start(host: string, { disk = new SimulatedDisk(this.rng), restore, ...options }: StartOptions = {}): Peer {
+  start(
+    host: string,
+    { disk = new SimulatedDisk(this.rng), restore, isDamaged, ...options }: StartOptions = {},
+  ): Peer {
     const logged: string[] = [];
     disk.makeDirectory("/data");
     this.#nodes.get(host)?.close();
@@ -69,7 +74,9 @@ class Site {
     );
     this.#nodes.set(host, node);
     this.answerers.set(urlOf(host), (body) => node.answer(body));
-    void node.prepare();
+    if (isDamaged === true)
+      void node.foundDamageEarlier(readLogIdentity("/data/log", disk)!, "damaged").then(() => node.prepare());
+    else void node.prepare();
     return { node, disk, logged };
   }
 
@@ -177,6 +184,48 @@ test.each([
   void peers[1]!.node.failed(error, true);
   site.clock.run(5_000);
   expect(copy.node.waiting?.reason).toBe(reason);
+});
+
+const [older, newer] = [0, 100].map((index) => ({ index, term: 1 }));
+
+test.each([
+  ["a start", "runs with a newer log", newer, true],
+  ["a start", "runs with an older log", older, false],
+  ["a forced recovery", "runs with a newer log", newer, true],
+  ["a forced recovery", "runs with an older log", older, false],
+  ["a repair", "runs with a newer log", newer, true],
+  ["a repair", "runs with an older log", older, false],
+  ["a repair", "is only starting", undefined, false],
+])("%s while another copy of the member %s", (purpose, _, logEnd, isRefused) => {
+  const site = new Site();
+  const peers = ["a", "b", "c"].map((name) => site.start(name));
+  site.expectOneCluster(peers);
+  const { disk } = peers[1]!;
+  const identity = readLogIdentity("/data/log", disk)!;
+  const id = hexId(identity.clusterId);
+  const hello: Hello = {
+    incarnation: "1",
+    volumeId: "1".repeat(32),
+    name: "b",
+    peerUrls: [urlOf("b")],
+    size: 3,
+    volume: "used",
+    memberId: hexId(identity.memberId),
+    ...(logEnd
+      ? { cluster: { id, isLeader: false, voterUrls: [], isRemoved: false, forkId: "", logEnd } }
+      : { isStarting: true }),
+  };
+  site.answerers.set(urlOf("b"), async () => encodeJson(hello));
+  const forceNewCluster = purpose === "a forced recovery";
+  const { node } = site.start("d", {
+    name: "b",
+    isRenamed: true,
+    disk,
+    forceNewCluster,
+    isDamaged: purpose === "a repair",
+  });
+  site.clock.run(5_000);
+  expect(node.waiting?.reason === "duplicate").toBe(isRefused);
 });
 
 test.each<[string, (disk: SimulatedDisk) => void]>([

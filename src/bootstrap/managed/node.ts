@@ -29,6 +29,7 @@ import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
 import { silenceMs, StrangerCheck, tiesOfData, tiesOfEmpty } from "./belonging";
 import { callBack, isReachedAt } from "./call-back";
+import { copyRefusal, findOriginal, hasOutdatedData, type OwnData } from "./copies";
 import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming, restoreFailure } from "./forming";
@@ -38,16 +39,12 @@ import { Joining, memberNote } from "./joining";
 import { type Formation, foundingFor, type Hello, type LogEnd, RequestShape } from "./messages";
 import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./restored-data";
 import {
-  copyRefusal,
-  findOriginal,
-  hasOutdatedData,
   hasPeerForRepair,
   isRestoringFounder,
   judgeMembership,
   managedOptionsOf,
   mayHaveLogElsewhere,
   noClusterFound,
-  repairRefusal,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
@@ -87,8 +84,10 @@ export class ManagedNode {
   #sawLeaderAtMs: number | undefined;
   /** Why the member must not start. It is not checked again, because a peer's restart would hide the cause. See `#originalUrl` for the exception. */
   #refusal: Waiting | undefined;
-  /** The peer URL of the process that took precedence at startup. The refusal ends if its data turns out to be outdated. */
+  /** The peer URL of the process that took precedence. The refusal ends if its data turns out to be outdated. */
   #originalUrl: string | undefined;
+  /** The end of the volume's log, for comparisons with other copies. It is read at most once until the log can change. */
+  #comparedLog: { readonly end: LogEnd | undefined } | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
@@ -179,7 +178,7 @@ export class ManagedNode {
    */
   async prepare(): Promise<ManagedStart | undefined> {
     const { clock, rng } = this.#io;
-    this.#member = undefined;
+    this.#member = this.#comparedLog = undefined;
     while (!this.#isClosed) {
       const outcome = await this.#attempt().catch((error: unknown) => this.#diskProblem(error));
       if (this.#isClosed) break;
@@ -306,11 +305,20 @@ export class ManagedNode {
     if (this.#originalUrl === undefined) return false;
     const { answers } = await this.#contacts.survey(surveyTimeoutMs, undefined, [this.#originalUrl]);
     const original = answers.get(this.#originalUrl);
-    return original !== undefined && this.#hasOutdatedData(original);
+    return original !== undefined && hasOutdatedData(original, this.#ownData);
   }
 
-  #hasOutdatedData(other: Hello): boolean {
-    return hasOutdatedData(other, this.#volume.note, () => (this.#idleLog ??= this.#readIdleLog())?.end);
+  get #ownData(): OwnData {
+    const logEnd = () => (this.#comparedLog ??= { end: this.#readIdleLog()?.end }).end;
+    return { note: this.#volume.note, logEnd };
+  }
+
+  /** If one of `others` takes precedence, returns the refusal, and keeps it for later attempts. */
+  #refuseIfCopy(others: readonly Hello[]): Waiting | undefined {
+    const original = findOriginal(others, this.#ownData, this.#options);
+    this.#originalUrl = original?.peerUrls[0];
+    this.#refusal = original && copyRefusal(original);
+    return this.#refusal;
   }
 
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
@@ -391,7 +399,7 @@ export class ManagedNode {
     const isKnown =
       member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
     this.#memberId = identity.memberId;
-    this.#sawLeaderAtMs = this.#contacts.members = undefined;
+    this.#sawLeaderAtMs = this.#contacts.members = this.#comparedLog = undefined;
     this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
     this.#rivals = isKnown && rivals?.peers === this.#options.peers ? rivals.names : undefined;
     if (isKnown) return;
@@ -420,12 +428,11 @@ export class ManagedNode {
     }
     const memberId = hexId(identity.memberId);
     const found = await this.#contacts.surveyCluster(this.#startCheckTimeoutMs(), clusterId, memberId);
-    const hellos = this.#othersIn(found).filter((other) => !this.#hasOutdatedData(other));
-    this.#refusal = copyRefusal(hellos, this.#volume.note, this.#options);
-    this.#originalUrl = findOriginal(hellos, this.#volume.note, this.#options)?.peerUrls[0];
-    if (this.#refusal !== undefined) return this.#refusal;
+    const hellos = this.#othersIn(found).filter((other) => !hasOutdatedData(other, this.#ownData));
     const obstacle =
-      (await this.#strangerObstacle(found)) ?? (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
+      this.#refuseIfCopy(hellos) ??
+      (await this.#strangerObstacle(found)) ??
+      (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
     const verdict = judgeMembership(hellos, { clusterId, memberId }, note);
@@ -472,8 +479,7 @@ export class ManagedNode {
     const waitedMs = clock.monotonicMs() - sinceMs;
     const found = await this.#contacts.survey(surveyTimeoutMs);
     const others = this.#othersIn(found);
-    this.#refusal =
-      copyRefusal(others, this.#volume.note, this.#options) ?? forceRefusal(clusterId, end, found, name);
+    this.#refusal = this.#refuseIfCopy(others) ?? forceRefusal(clusterId, end, found, name);
     const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
     const {
@@ -500,8 +506,10 @@ export class ManagedNode {
       ? this.#contacts.survey(surveyTimeoutMs)
       : this.#contacts.surveyCluster(surveyTimeoutMs, member.clusterId, member.memberId));
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
-    this.#refusal = repairRefusal(this.#othersIn(found), this.#volume.note, this.#options);
-    if (this.#refusal !== undefined) return this.#refusal;
+    // Peers may not have responded in time at startup, and a repaired copy would replace its original during an outage.
+    // Only a running member counts, so that two damaged copies do not block each other's repair.
+    const refusal = this.#refuseIfCopy(this.#othersIn(found).filter(({ cluster }) => cluster !== undefined));
+    if (refusal !== undefined) return refusal;
     if (this.#shouldReturnToVote(found)) {
       this.#trouble = this.#sawLeaderAtMs = undefined;
       return undefined;

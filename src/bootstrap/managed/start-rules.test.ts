@@ -3,15 +3,12 @@ import { membersIdle } from "../../member/managed/lost-quorum";
 import type { TroubleCause } from "../../member/managed/protocol";
 import type { Hello } from "./messages";
 import {
-  copyRefusal,
-  hasOutdatedData,
   hasPeerForRepair,
   isRestoringFounder,
   judgeMembership,
   mayHaveLogElsewhere,
   type MembershipVerdict,
   noClusterFound,
-  repairRefusal,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
@@ -80,46 +77,6 @@ test.each<[string, TroubleCause, string | undefined, string]>([
 ])("without a running peer: %s", (_, cause, problem, start) => {
   const waiting = noClusterFound(surveyOf([peer("a")], { problem }), { cause, reason: "" });
   expect(waitingToJoin("why", waiting).message).toStartWith(start);
-});
-
-test.each<[string, boolean, Partial<Hello>, boolean]>([
-  ["a running one goes first", false, { ...running("a"), isRenamed: true }, true],
-  ["the peer on the member's machine goes first", true, {}, true],
-  ["this process on the member's machine goes first", false, { isRenamed: true, isStarting: true }, false],
-  ["in a tie, a starting peer goes first", false, { isStarting: true }, true],
-  ["in a tie, a waiting peer does not", true, { isRenamed: true }, false],
-  ["the member id identifies a copy", true, { volumeId: "x", memberId: "a" }, true],
-  ["an original that is rolled back yields", true, { isRolledBack: true }, false],
-  ["an original that waits for another process yields", true, { isDuplicate: true }, false],
-  ["the name alone does not", true, { volumeId: "x" }, false],
-  ["the ids alone do not", true, { name: "x" }, false],
-])("two copies: %s", (_, isRenamed, other, isRefused) => {
-  const refusal = copyRefusal([peer("a", other)], usedNote, { ...options, isRenamed });
-  expect(refusal !== undefined).toBe(isRefused);
-});
-
-test.each<[string, Hello, boolean]>([
-  ["a copy that runs the member prevents it", running("a"), true],
-  ["a copy that is only starting does not", peer("a", { isStarting: true }), false],
-  ["another member does not", running("b"), false],
-])("a repair: %s", (_, other, isRefused) => {
-  expect(repairRefusal([other], usedNote, options) !== undefined).toBe(isRefused);
-});
-
-const ownEnd = { index: 9, term: 2 };
-const older = { logEnd: { index: 8, term: 2 } };
-
-test.each<[string, Hello, boolean]>([
-  ["a shorter log", running("a", older), true],
-  ["a longer log of an earlier term", running("a", { logEnd: { index: 50, term: 1 } }), true],
-  ["a rolled-back log", peer("a", { memberId: "a", isRolledBack: true }), true],
-  ["an equal log", running("a", { logEnd: ownEnd }), false],
-  ["an unknown log", peer("a", { memberId: "a", isStarting: true }), false],
-  ["another member's log", running("b", older), false],
-  ["another fork's log", running("a", { ...older, forkId: "f" }), false],
-  ["another cluster's log", running("a", { ...older, id: "other" }), false],
-])("whether %s is outdated", (_, other, expected) => {
-  expect(hasOutdatedData(other, usedNote, () => ownEnd)).toBe(expected);
 });
 
 const acknowledged = { index: 7 };

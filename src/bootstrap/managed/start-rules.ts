@@ -4,15 +4,14 @@
  *
  * - A volume without a Raft log is handled by {@link stepWithoutLog}.
  * - A volume whose member is damaged, diverged, rolled back or removed is handled by {@link stepWithUnusableData}.
- * - Any other volume starts its member, unless one of these checks fails, in this order: {@link copyRefusal}, `belonging.ts`,
+ * - Any other volume starts its member, unless one of these checks fails, in this order: `copies.ts`, `belonging.ts`,
  *   `foreign-peers.ts`, {@link judgeMembership}. In a forced recovery, `forcing.ts` replaces the last three checks.
  */
 import { membersIdle } from "../../member/managed/lost-quorum";
 import type { Acknowledged, Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberOptions } from "../../member/member";
-import { isNewer } from "./forcing";
 import type { NodeOptions } from "./io";
-import type { Formation, Hello, LogEnd } from "./messages";
+import type { Formation, Hello } from "./messages";
 import { restoredDataOf } from "./restored-data";
 import {
   acknowledgementsOf,
@@ -123,79 +122,6 @@ export function noClusterFound(survey: PeerSurvey, trouble: Trouble | undefined)
 export function waitingToJoin(reason: string, waiting: Waiting): Waiting {
   if (waiting.reason === "removed") return waiting;
   return { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` };
-}
-
-/**
- * Refuses to start if another process has a copy of this member's data and takes precedence. Two processes with one member
- * id would evict each other, and each would appear to have lost the entries that the other acknowledged.
- */
-export function copyRefusal(
-  others: readonly Hello[],
-  note: VolumeNote,
-  options: NodeOptions,
-): Waiting | undefined {
-  const original = findOriginal(others, note, options);
-  if (original === undefined) return undefined;
-  const message =
-    `the data directory was copied from ${original.name}, which is running at ${original.peerUrls.join(", ")}; ` +
-    "to join the cluster, move it aside and restart with a unique --name";
-  return { reason: "duplicate", message };
-}
-
-/**
- * Refuses to repair a data directory whose member is running in another process. Otherwise, the repaired copy would replace
- * that member during its next outage. {@link copyRefusal} alone is not enough, because peers may not respond in time at startup.
- */
-export function repairRefusal(
-  others: readonly Hello[],
-  note: VolumeNote,
-  options: NodeOptions,
-): Waiting | undefined {
-  // Ignore processes that are not running the member, so that two damaged copies do not block each other's repair.
-  const running = others.filter(({ cluster }) => cluster !== undefined);
-  return copyRefusal(running, note, options);
-}
-
-/** Returns another process that has this member's data, and takes precedence over this one. */
-export function findOriginal(
-  others: readonly Hello[],
-  { volumeId, member }: VolumeNote,
-  options: NodeOptions,
-): Hello | undefined {
-  if (member === undefined) return undefined;
-  const isOnOwnMachine = options.name === member.name && options.isRenamed !== true;
-  const hasSameMember = (other: Hello) =>
-    other.name === member.name && (other.volumeId === volumeId || other.memberId === member.memberId);
-  return others.find((other) => hasSameMember(other) && goesFirst(other, isOnOwnMachine));
-}
-
-/**
- * Whether another process has an older state of this member, as the machine that a moved member has left does. A copy is
- * never ahead of its original, so this process is not a copy of that one. `ownLogEnd` scans the log.
- */
-export function hasOutdatedData(
-  other: Hello,
-  { member, fork }: VolumeNote,
-  ownLogEnd: () => LogEnd | undefined,
-): boolean {
-  if (member === undefined || other.memberId !== member.memberId) return false;
-  if (other.isRolledBack === true) return true;
-  const { id, forkId, logEnd } = other.cluster ?? {};
-  const hasSameHistory = id === member.clusterId && forkId === (fork?.id ?? "");
-  if (!hasSameHistory || logEnd === undefined) return false;
-  const own = ownLogEnd();
-  return own !== undefined && isNewer(own, logEnd);
-}
-
-function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
-  const isRunning = other.cluster !== undefined;
-  if (isRunning) return true;
-  // The machine that a member has left still has the member's name, but must not keep the member from restarting.
-  if (other.isRolledBack === true || other.isDuplicate === true) return false;
-  // If neither process is running the member yet, the one on the member's original machine takes precedence.
-  const isOtherOnOwnMachine = other.isRenamed !== true;
-  if (isOtherOnOwnMachine !== isSelfOnOwnMachine) return isOtherOnOwnMachine;
-  return other.isStarting === true;
 }
 
 export type MembershipVerdict =
