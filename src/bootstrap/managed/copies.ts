@@ -23,13 +23,9 @@ export function findOriginal(
   own: OwnData,
   options: NodeOptions,
 ): Hello | undefined {
-  const { volumeId, member } = own.note;
-  if (member === undefined) return undefined;
-  const isOnOwnMachine = options.name === member.name && options.isRenamed !== true;
-  const hasSameMember = (other: Hello) =>
-    other.name === member.name && (other.volumeId === volumeId || other.memberId === member.memberId);
+  const isOnOwnMachine = options.name === own.note.member?.name && options.isRenamed !== true;
   return others.find(
-    (other) => hasSameMember(other) && goesFirst(other, isOnOwnMachine) && !hasOutdatedData(other, own),
+    (other) => isRelated(other, own.note) && goesFirst(other, isOnOwnMachine) && !hasOutdatedData(other, own),
   );
 }
 
@@ -42,24 +38,37 @@ export function copyRefusal(original: Hello): Waiting {
 
 /**
  * Whether another process has an older state of this member, as the machine that a moved member has left does. A copy is
- * never ahead of its original, so this process is not a copy of that one.
+ * never ahead of its original, so this process is not a copy of that one. Only the logs are compared: since the move,
+ * a repair may have changed the member's id, and a forced recovery its fork.
  */
 export function hasOutdatedData(other: Hello, own: OwnData): boolean {
-  const { member, fork } = own.note;
-  if (member === undefined || other.memberId !== member.memberId) return false;
-  if (other.isRolledBack === true) return true;
-  const { id, forkId, logEnd } = other.cluster ?? {};
-  const hasSameHistory = id === member.clusterId && forkId === (fork?.id ?? "");
-  if (!hasSameHistory || logEnd === undefined) return false;
-  const ownEnd = own.logEnd();
+  if (!isRelated(other, own.note)) return false;
+  const isRetired = other.isRolledBack === true || other.removed !== undefined;
+  if (isRetired) return true;
+  const { id, forkId = "", logEnd } = other.cluster ?? {};
+  if (id !== own.note.member?.clusterId || logEnd === undefined) return false;
+  const ownEnd = endWithinFork(own, forkId);
   return ownEnd !== undefined && isNewer(ownEnd, logEnd);
+}
+
+/** Whether one of the two volumes is a copy of the other. A repair changes the member's id, but not the volume's. */
+function isRelated(other: Hello, { volumeId, member }: VolumeNote): boolean {
+  if (member === undefined || other.name !== member.name) return false;
+  return other.volumeId === volumeId || other.memberId === member.memberId;
+}
+
+/** How far this data has followed the fork `forkId`. Entries after a forced recovery cannot be compared with it. */
+function endWithinFork(own: OwnData, forkId: string): LogEnd | undefined {
+  const { fork } = own.note;
+  if (forkId === (fork?.id ?? "")) return own.logEnd();
+  return forkId === (fork?.previous ?? "") ? fork : undefined;
 }
 
 function goesFirst(other: Hello, isSelfOnOwnMachine: boolean): boolean {
   const isRunning = other.cluster !== undefined;
   if (isRunning) return true;
   // The machine that a member has left still has the member's name, but must not keep the member from restarting.
-  if (other.isRolledBack === true || other.isDuplicate === true) return false;
+  if (other.isDuplicate === true) return false;
   // If neither process is running the member yet, the one on the member's original machine takes precedence.
   const isOtherOnOwnMachine = other.isRenamed !== true;
   if (isOtherOnOwnMachine !== isSelfOnOwnMachine) return isOtherOnOwnMachine;
