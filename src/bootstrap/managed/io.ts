@@ -57,8 +57,11 @@ export interface NodeIo {
   };
   /** Resolves with the reason why no cluster may form without a restore, if there is one. */
   readonly checkEmptyStart?: (() => Promise<Waiting | undefined>) | undefined;
-  /** The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. */
-  discover(): Promise<readonly string[]>;
+  /**
+   * The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. If `--peers` has no
+   * entry for this member, it may find its own address among the `voterUrls` of the cluster that it wants to join.
+   */
+  discover(voterUrls: readonly string[] | undefined): Promise<readonly string[]>;
   /** Delivers `body` to `ManagedNode.answer` at `url`. The message of a rejection is shown to the operator. */
   request(url: string, body: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
   log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void;

@@ -89,3 +89,14 @@ test.each<[string, string, string, string[]]>([
     expect(await discovery.alternatives()).toEqual(more.map(urlsAt));
   },
 );
+
+test.each([
+  [own, own],
+  ["10.0.0.9", "db-1"],
+])("an unlisted empty member whose cluster has a voter at %s advertises %s", async (voter, host) => {
+  const discovery = discoveryOf("10.0.0.1,10.0.0.9,10.0.0.3", {});
+  await discovery.discover([`http://${voter}:2380`]);
+  // The volume forgets the voters when it is admitted.
+  await discovery.discover();
+  expect(discovery.advertised.initialAdvertisePeerUrls).toEqual([`http://${host}:2380`]);
+});

@@ -108,11 +108,14 @@ export class PeerDiscovery {
     return undefined;
   }
 
-  /** Rejects if a lookup fails, because a partial list could hide the member that has the data. */
-  async discover(): Promise<string[]> {
+  /**
+   * Rejects if a lookup fails, because a partial list could hide the member that has the data. `voterUrls` belong to the
+   * cluster that an empty volume has asked to join.
+   */
+  async discover(voterUrls: readonly string[] = []): Promise<string[]> {
     const found = (await Promise.all(this.managed.peers.map((source) => this.#expand(source)))).flat();
     this.#byAddress = new Set(found.filter(({ source }) => source.kind === "dns").map(urlOfAddress));
-    if (this.#own !== "found") await this.#findOwn(found);
+    if (this.#own !== "found") await this.#findOwn(found, voterUrls);
     return found.map(urlOfAddress);
   }
 
@@ -145,7 +148,7 @@ export class PeerDiscovery {
   }
 
   /** Determines the peer URL to advertise. If no method applies, the next discovery round retries. */
-  async #findOwn(found: readonly Found[]): Promise<void> {
+  async #findOwn(found: readonly Found[], voterUrls: readonly string[]): Promise<void> {
     const { listenPeerEndpoints } = this.options;
     const { machineName: name, storedPeerUrl } = this.managed;
     const hasOwnPort = (one: Found) => listenPeerEndpoints.some(({ port }) => port === one.port);
@@ -164,7 +167,8 @@ export class PeerDiscovery {
     if (own !== undefined) return this.#useOwnDnsRecord(own);
     if (isPartialList(this.managed) && listenPeerEndpoints.some(isUnspecified))
       return this.#useHostLike(found[0]!.host);
-    if (this.managed.peers.every(({ kind }) => kind === "host")) return this.#useFallback(storedHost);
+    if (this.managed.peers.every(({ kind }) => kind === "host"))
+      return this.#useFallback(storedHost, voterUrls);
   }
 
   /** Whether this member listens for peers with the port and the scheme of `peerUrl`. */
@@ -193,12 +197,15 @@ export class PeerDiscovery {
     else this.#advertise(advertisedAt(host, this.options.listenPeerEndpoints), host, "found");
   }
 
-  async #useFallback(storedHost: string): Promise<void> {
-    // If the others knew this member by an IP address, they may be unable to resolve its host name.
+  /** If the others know this member by an IP address, they may be unable to resolve its host name. */
+  async #useFallback(storedHost: string, voterUrls: readonly string[]): Promise<void> {
     const hadAddress = isIP(storedHost) !== 0 && !isLoopbackHost(storedHost);
-    const address = hadAddress ? await this.#addressSeenByPeers() : undefined;
-    if (address === undefined) this.#own = "fallback";
-    else this.#advertise(advertisedAt(address, this.options.listenPeerEndpoints), address, "fallback");
+    const address = hadAddress || voterUrls.length > 0 ? await this.#addressSeenByPeers() : undefined;
+    this.#own = "fallback";
+    if (address === undefined) return;
+    const peerUrls = advertisedAt(address, this.options.listenPeerEndpoints);
+    // A wiped member has lost its stored URL, but its cluster still has it.
+    if (hadAddress || voterUrls.includes(peerUrls[0]!)) this.#advertise(peerUrls, address, "fallback");
   }
 
   /** The members reach a new one as they reach each other: by IP address, or by a name in their domain. */

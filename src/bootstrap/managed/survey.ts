@@ -108,7 +108,7 @@ export class Contacts {
    */
   async survey(timeoutMs: number, memberId?: string, moreUrls: readonly string[] = []): Promise<PeerSurvey> {
     const { name, isRenamed } = this.options;
-    const { members, founded, promise, volumeId } = this.volume.note;
+    const { members, founded, promise, seen, volumeId } = this.volume.note;
     // The original of a copy runs at the stored address, which --peers may not list.
     const hasPeers = (members ?? founded?.founders ?? []).length > 1;
     const mayBeCopy = isRenamed === true || (this.members === undefined && hasPeers);
@@ -122,7 +122,8 @@ export class Contacts {
       ...announcers,
       ...moreUrls,
     ];
-    return { ...(await survey(this.io, timeoutMs, urls, memberId)), announcers };
+    const discovery = this.io.discover(seen?.voterUrls);
+    return { ...(await survey(this.io, timeoutMs, discovery, urls, memberId)), announcers };
   }
 
   /** Like `survey`, but also queries the voters' current peer URLs, in case this member now runs on another machine. */
@@ -138,13 +139,14 @@ export class Contacts {
 async function survey(
   io: NodeIo,
   timeoutMs: number,
+  discovery: Promise<readonly string[]>,
   urls: readonly string[],
   memberId?: string,
 ): Promise<Omit<PeerSurvey, "announcers">> {
   let discovered: readonly string[] = [];
   let problem: string | undefined;
   try {
-    const found = new Set(await within(io.clock, timeoutMs, io.discover()));
+    const found = new Set(await within(io.clock, timeoutMs, discovery));
     if (found.size > urlsMax) problem = `found ${found.size} addresses (limit: ${urlsMax})`;
     else discovered = [...found].sort();
   } catch (error) {

@@ -75,10 +75,10 @@ export function nodeIoOf(options: ServerOptions, { host, discovery, gate, hasDat
     log: (level, message, fields) => host.log[level](message, fields),
     request: (url, body, timeoutMs) =>
       sendManagedRequest(url, body, timeoutMs, discovery.isBareAddress(url) ? byAddress : byName),
-    async discover() {
+    async discover(voterUrls) {
       const mayBeUnlisted = !needsAddress;
       needsAddress = true;
-      const urls = await discovery.discover();
+      const urls = await discovery.discover(voterUrls);
       host.tls.cover(discovery.advertised);
       if (discovery.isListed || mayBeUnlisted) return urls;
       throw new Error(

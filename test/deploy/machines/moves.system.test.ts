@@ -229,6 +229,29 @@ async function changeAddress(machine: Machine, address: string): Promise<void> {
   await machine.run(`${ip} address flush dev eth0; ${ip} address add ${address}/16 dev eth0`);
 }
 
+fullLevelTest(
+  "a moved member is repaired after a wipe, although its name and --peers do not match",
+  3,
+  async (cluster) => {
+    const command = withPeers(...founders.map((name) => cluster.on(name).host.address));
+    await cluster.start(founders, command);
+    const machine = cluster.on("db-3");
+    await untilMembersStored(machine);
+    await machine.stop();
+    await changeAddress(machine, "10.88.9.3");
+    await rename(machine, "new-db-3");
+    machine.start(command);
+    await eventually(async () => expect(machine.log()).toContain("updated this member's peer URLs"));
+    await cluster.wipe("db-3");
+    machine.start(command);
+    await eventually(async () =>
+      expect(await cluster.keelson("ctl member list")).toMatch(
+        /started, new-db-3, https:\/\/10\.88\.9\.3:2380, .*, false/,
+      ),
+    );
+  },
+);
+
 async function moveTwoMembers(cluster: ReadmeCluster, isByAddress: boolean): Promise<void> {
   const command = withPeers(...founders.map((name) => (isByAddress ? cluster.on(name).host.address : name)));
   await cluster.start(founders, command);
