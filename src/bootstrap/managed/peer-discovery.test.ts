@@ -77,6 +77,7 @@ test("each round uses the current DNS answer, and one failed lookup fails the ro
 test.each<[string, string, string, string[]]>([
   ["10.0.0.1,10.0.0.9,10.0.0.3", "10.0.0.9", own, [own, "db-1"]],
   ["a,b,c", "b", "db-1", [own, "db-1"]],
+  ["a,b", "10.0.0.9", own, [own, "db-1"]],
   [`10.0.0.1,${own},10.0.0.3`, "10.0.0.9", own, []],
   ["dns:x", "b", "db-1", []],
 ])(
@@ -91,10 +92,12 @@ test.each<[string, string, string, string[]]>([
 );
 
 test.each([
-  [own, own],
-  ["10.0.0.9", "db-1"],
-])("an unlisted empty member whose cluster has a voter at %s advertises %s", async (voter, host) => {
-  const discovery = discoveryOf("10.0.0.1,10.0.0.9,10.0.0.3", {});
+  ["10.0.0.1,10.0.0.9,10.0.0.3", own, own],
+  ["10.0.0.1,10.0.0.9,10.0.0.3", "10.0.0.9", "db-1"],
+  ["a,b", own, own],
+  ["a,b", "10.0.0.9", "db-1"],
+])("with --peers %s and a voter at %s, an empty member advertises %s", async (peers, voter, host) => {
+  const discovery = discoveryOf(peers, { a: ["10.0.0.1"] });
   await discovery.discover([`http://${voter}:2380`]);
   // The volume forgets the voters when it is admitted.
   await discovery.discover();

@@ -165,8 +165,10 @@ export class PeerDiscovery {
     if (mayKeepStored && (await this.#placeOf(storedHost)) === "here")
       return this.#advertise([storedPeerUrl], storedHost, "found");
     if (own !== undefined) return this.#useOwnDnsRecord(own);
-    if (isPartialList(this.managed) && listenPeerEndpoints.some(isUnspecified))
-      return this.#useHostLike(found[0]!.host);
+    const isNewMember = isPartialList(this.managed) && listenPeerEndpoints.some(isUnspecified);
+    const similarHost = isNewMember ? await this.#hostLike(found[0]!.host) : undefined;
+    if (similarHost !== undefined)
+      return this.#advertise(advertisedAt(similarHost, listenPeerEndpoints), similarHost, "found");
     if (this.managed.peers.every(({ kind }) => kind === "host"))
       return this.#useFallback(storedHost, voterUrls);
   }
@@ -189,12 +191,6 @@ export class PeerDiscovery {
     const place = await this.#placeOf(host);
     if (place === "here") this.#use({ ...own, host });
     else if (place === "nowhere") this.#own = "fallback";
-  }
-
-  async #useHostLike(peer: string): Promise<void> {
-    const host = await this.#hostLike(peer);
-    if (host === undefined) this.#own = "fallback";
-    else this.#advertise(advertisedAt(host, this.options.listenPeerEndpoints), host, "found");
   }
 
   /** If the others know this member by an IP address, they may be unable to resolve its host name. */
