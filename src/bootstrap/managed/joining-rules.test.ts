@@ -43,6 +43,12 @@ test.each<[string, string | undefined, Hello[], string]>([
   expect(chooseCluster(facts)).toMatchObject({ message: expect.stringContaining(text) });
 });
 
+test("a copy of the forced member from before the recovery does not block joins", () => {
+  const oldMachine = { ...running("d"), memberId: "c" };
+  const facts = { ...newcomer, survey: surveyOf([self, forked, oldMachine]) };
+  expect(chooseCluster(facts)).toContainEqual(expect.objectContaining({ url: urlOf("c"), isLeader: true }));
+});
+
 const fork = { id: "f", index: 10, term: 2 };
 
 test.each<[string, VolumeNote, OldDataFacts["relation"]]>([

@@ -84,11 +84,13 @@ function splitAmong(members: readonly RunningPeer[]): Waiting | undefined {
   return otherCluster(`${urlsOf(twins)} run separate clusters with the same IDs; see their status`);
 }
 
-/** Whether two processes run the same member, as after separate restores of one snapshot. */
+/**
+ * Whether two processes run the same member, as after separate restores of one snapshot. If their forks differ, a forced
+ * recovery has left one of them behind, and it blocks joins only if it is a leader.
+ */
 function areTwins(one: RunningPeer, other: RunningPeer): boolean {
-  return (
-    one.memberId !== undefined && one.memberId === other.memberId && one.incarnation !== other.incarnation
-  );
+  const isSameMember = one.memberId !== undefined && one.memberId === other.memberId;
+  return isSameMember && one.forkId === other.forkId && one.incarnation !== other.incarnation;
 }
 
 /**
