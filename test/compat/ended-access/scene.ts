@@ -238,15 +238,21 @@ export class Scene {
     return this.restart(cluster);
   }
 
-  /** A repaired member is behind, so its edited file waits for the restart of another member. */
+  /** A repaired member is behind, so its edited file waits for the restart of a member that is not. */
   async repairWithEdit(): Promise<void> {
     const { cluster, member } = this;
+    const other = cluster.members[1]!;
+    // Members reread the file periodically. One that misses the previous edit is behind too, and reports that instead.
+    await until(`${other.name} has the version in effect`, async () => {
+      const overview = await ask(other, "/api/v1/overview", {}, cluster.rootTls);
+      return (await overview.text()).includes("lists access that was removed");
+    });
     await cluster.wipe(member);
     this.#writeSetup();
     await cluster.launch(member);
     await cluster.voters();
     await logs(member, "it may be older than the version in effect");
-    await this.restart(cluster, [], cluster.members[1]);
+    await this.restart(cluster, [], other);
   }
 
   /** Takes a backup, and copies the destination to the folder `name`. */
