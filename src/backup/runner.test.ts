@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { BackupError } from "../destination/backup-error";
-import { spansOf } from "./restore-plan";
+import { planRestore, spansOf } from "./restore-plan";
 import type { Runner } from "./runner";
 import { TestCluster } from "./test-support";
 
@@ -126,6 +126,31 @@ test.each<[string, number, (cluster: TestCluster) => unknown]>([
     { fromRevision: 1, untilRevision: event === "the store was replaced" ? 3 : 2 },
   ]);
   expect(new Set(spans.map(({ series }) => series)).size).toBe(seriesCount);
+});
+
+test("a backup that its leader did not record ends a gap, and is checked", async () => {
+  const cluster = new TestCluster();
+  const first = cluster.elect(archiving);
+  await first.tick();
+  await first.tick();
+  const recorded = cluster.progress!.newest!.name;
+  cluster.apply({ operation: { case: "restore", value: { id: "a" } } });
+  cluster.step = (what) => /^write .*\.json$/.test(what) && cluster.term++;
+  await Promise.allSettled([first.archive(false)]);
+  cluster.step = () => {};
+
+  const next = cluster.elect(archiving);
+  cluster.put("a");
+  await next.archive(false);
+  await next.check(true);
+  const { backup, segments } = planRestore("/memory", await cluster.contents(), {});
+  expect(backup.name).not.toBe(recorded);
+  expect(segments.at(-1)).toMatchObject({ revision: cluster.state.revision });
+  expect(cluster.health()).toMatchObject({ newest: { name: recorded }, failing: false, problem: undefined });
+
+  for (const ending of ["db", "json"]) cluster.files.delete(`${backup.name}.${ending}`);
+  await next.check(true);
+  expect(cluster.health().unrestorable).toBe(true);
 });
 
 test("retention keeps the backups that ended gaps in the log, up to a limit", async () => {

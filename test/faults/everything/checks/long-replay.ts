@@ -1,4 +1,4 @@
-/** Keeps one backup and all of the log after it, which retention would remove, and compares their restore with the cluster. */
+/** Keeps the current backups and all of the later log, which retention would remove, and compares their restore with the cluster. */
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { decodeSegment, parseSegmentName } from "../../../../src/backup/segment";
@@ -33,7 +33,9 @@ export class LongReplay {
     private readonly start: DestinationJson,
   ) {
     this.#work = mkdtempSync(join(world.directory, "replay-"));
-    this.#copy("old", `${start.newest!.name}.`);
+    // If a leader died before it recorded its last backup, the status names an older one, from which the log may have a gap.
+    for (const name of world.destinations.names(start.destination))
+      if (name.includes(`Z-${start.series}-`)) this.#copy("old", name);
     this.#copy("old", `log-${start.series}/`);
     world.journal.repeat(300, () => (this.#isFollowing ? this.#follow() : undefined));
   }
