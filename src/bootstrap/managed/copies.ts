@@ -10,7 +10,7 @@ import type { NodeOptions } from "./io";
 import type { Hello, LogEnd } from "./messages";
 import type { VolumeNote } from "./volume";
 
-/** What this process knows of its own data. */
+/** The inputs that describe this process's own data directory. */
 export interface OwnData {
   readonly note: VolumeNote;
   /** Undefined if the log is missing or damaged. This scans the log, so it is called only when needed. */
@@ -37,9 +37,9 @@ export function copyRefusal(original: Hello): Waiting {
 }
 
 /**
- * Whether another process has an older state of this member, as the machine that a moved member has left does. A copy is
- * never ahead of its original, so this process is not a copy of that one. Only the logs are compared: since the move,
- * a repair may have changed the member's id, and a forced recovery its fork.
+ * Whether another process has older data of this member, for example on the old machine after a move. A copy is never
+ * ahead of its original, so this process cannot be a copy of that one. The member id and the fork need not be equal,
+ * because a repair or a forced recovery may have changed them since the move.
  */
 export function hasOutdatedData(other: Hello, own: OwnData): boolean {
   if (!isRelated(other, own.note)) return false;

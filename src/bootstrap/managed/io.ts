@@ -59,7 +59,7 @@ export interface NodeIo {
   readonly checkEmptyStart?: (() => Promise<Waiting | undefined>) | undefined;
   /**
    * The peer URLs that `--peers` stands for now, including this member's. Rejects if any lookup fails. If `--peers` has no
-   * entry for this member, it may find its own address among the `voterUrls` of the cluster that it wants to join.
+   * entry for this member, discovery looks for its address in `voterUrls`, the peer URLs of the cluster to join.
    */
   discover(voterUrls: readonly string[] | undefined): Promise<readonly string[]>;
   /** Delivers `body` to `ManagedNode.answer` at `url`. The message of a rejection is shown to the operator. */

@@ -36,7 +36,7 @@ export function followMovedPeers(
   }
 }
 
-/** Whether a process runs the member `id` of this member's cluster, and not on the data that a move has left behind. */
+/** Whether a process runs member `id` of this cluster. A process whose data predates the member's last move does not count. */
 function runsMember({ memberId, cluster }: Hello, id: MemberId, self: Self, forkId: string): boolean {
   if (memberId !== hexId(id) || cluster?.id !== hexId(self.clusterId) || cluster.forkId !== forkId)
     return false;

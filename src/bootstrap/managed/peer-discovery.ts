@@ -193,7 +193,7 @@ export class PeerDiscovery {
     else if (place === "nowhere") this.#own = "fallback";
   }
 
-  /** If the others know this member by an IP address, they may be unable to resolve its host name. */
+  /** Advertises the IP address if the cluster knows this member by one, because peers may be unable to resolve its host name. */
   async #useFallback(storedHost: string, voterUrls: readonly string[]): Promise<void> {
     const hadAddress = isIP(storedHost) !== 0 && !isLoopbackHost(storedHost);
     const address = hadAddress || voterUrls.length > 0 ? await this.#addressSeenByPeers() : undefined;
