@@ -12,6 +12,7 @@ import { encodeMessage } from "../proto/layout-codec";
 import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
 import type { Metadata } from "./http2/request-headers";
 import { Responses } from "./responses";
+import { progressBytesMin } from "./stalls";
 
 export { Unreachable };
 
@@ -50,6 +51,11 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
   /** If set, `timeoutMs` limits only the time to reach a server, not the wait for its response. */
   readonly waitsForAnswer?: boolean;
+  /**
+   * If set, the timeout starts again as long as data keeps arriving for any call of this client. On a slow link, a
+   * response may be large, or be queued behind a large one.
+   */
+  readonly waitsWhileReceiving?: boolean;
   /** Aborting this signal makes the call fail with `signal.reason`. */
   readonly signal?: AbortSignal | undefined;
   readonly metadata?: Metadata;
@@ -63,6 +69,10 @@ export interface CallOptions {
 }
 
 export interface ClientStream<Name extends MethodName> extends AsyncIterable<ResponseOf<Name>> {
+  /** This includes the bytes of a response that is not complete yet. */
+  readonly receivedBytes: number;
+  /** With `inParts`: whether further parts of the same response follow the part that was yielded last. */
+  readonly isWithinResponse: boolean;
   send(request: RequestOf<Name>): void;
   /** Cancels the call, so that iteration ends without an error. Breaking out of `for await` also cancels it. */
   cancel(): void;
@@ -129,6 +139,7 @@ export class GrpcClient {
   readonly #problems = new Map<string, { readonly cause: string; readonly retryUntilMs: number }>();
   readonly #singles = new Map<string, GrpcClient>();
   #closed = false;
+  #receivedBytes = 0;
 
   /** Does not connect yet. The first RPC opens the connection. */
   constructor(readonly options: ClientOptions) {
@@ -170,6 +181,12 @@ export class GrpcClient {
     if (signal?.aborted) abort();
     signal?.addEventListener("abort", abort);
     return {
+      get receivedBytes() {
+        return responses.receivedBytes;
+      },
+      get isWithinResponse() {
+        return responses.isWithinResponse;
+      },
       send: (next) => responses.stream?.send(this.#encode(name, next)),
       cancel: () => responses.stop(),
       async *[Symbol.asyncIterator]() {
@@ -237,7 +254,11 @@ export class GrpcClient {
       attempts.responses?.stop(error);
     };
     const abort = () => end(signal?.reason);
+    let receivedBytes = this.#receivedBytes;
     const expire = () => {
+      const isReceiving = this.#receivedBytes >= receivedBytes + progressBytesMin;
+      receivedBytes = this.#receivedBytes;
+      if (options.waitsWhileReceiving && isReceiving) return;
       if (!options.waitsForAnswer || attempts.responses === undefined) end(this.#late(name, attempts));
     };
     const timer =
@@ -296,6 +317,7 @@ export class GrpcClient {
           bytesMax,
           inParts: options.inParts ?? false,
           lost,
+          received: (bytes) => void (this.#receivedBytes += bytes),
         });
         const metadata = {
           ...options.metadata,

@@ -14,12 +14,16 @@ export interface ResponseOptions {
   readonly inParts: boolean;
   /** Makes the error for a call that ended without a status from the server. */
   readonly lost: (reason: string) => Error;
+  readonly received?: (bytes: number) => void;
 }
 
 export class Responses<Response> implements CallHandler {
   /** The HTTP/2 stream of the call. `GrpcClient` sets it after opening the stream. */
   stream: Stream | undefined;
-  readonly #unread: Buffer[] = [];
+  receivedBytes = 0;
+  /** Whether the last result of {@link next} was a part of a response, and not its last part. */
+  isWithinResponse = false;
+  readonly #unread: { readonly bytes: Buffer; readonly continues: boolean }[] = [];
   #unreadBytes = 0;
   readonly #cutter = new FieldCutter();
   /** `#pieces` holds the received bytes of the current length prefix or message. `#missingBytes` counts the rest. */
@@ -33,12 +37,15 @@ export class Responses<Response> implements CallHandler {
   constructor(private readonly options: ResponseOptions) {}
 
   message(data: Uint8Array): void {
+    this.receivedBytes += data.length;
+    this.options.received?.(data.length);
     let rest = Buffer.from(data);
     while (this.#ending === undefined && (rest.length > 0 || this.#missingBytes === 0)) {
       const piece = rest.subarray(0, this.#missingBytes);
       rest = rest.subarray(piece.length);
       this.#missingBytes -= piece.length;
-      if (this.options.inParts && !this.#inPrefix) this.#offer(this.#cutter.add(piece));
+      if (this.options.inParts && !this.#inPrefix)
+        this.#offer(this.#cutter.add(piece), this.#missingBytes > 0);
       else this.#pieces.push(piece);
       if (this.#missingBytes === 0) this.#complete(Buffer.concat(this.#pieces.splice(0)));
     }
@@ -49,7 +56,7 @@ export class Responses<Response> implements CallHandler {
     this.#inPrefix = !this.#inPrefix;
     if (this.#inPrefix) {
       this.#missingBytes = prefixBytes;
-      if (!inParts) this.#offer(bytes);
+      if (!inParts) this.#offer(bytes, false);
       return;
     }
     this.#missingBytes = bytes.readUInt32BE(1);
@@ -59,9 +66,9 @@ export class Responses<Response> implements CallHandler {
     }
   }
 
-  #offer(bytes: Buffer | undefined): void {
+  #offer(bytes: Buffer | undefined, continues: boolean): void {
     if (bytes === undefined) return;
-    this.#unread.push(bytes);
+    this.#unread.push({ bytes, continues });
     this.#unreadBytes += bytes.length;
     if (this.#unreadBytes > unreadBytesMax) this.stream?.pause(true);
     this.#wake?.();
@@ -93,7 +100,8 @@ export class Responses<Response> implements CallHandler {
       this.stream?.pause(false);
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
-    const bytes = this.#unread.shift()!;
+    const { bytes, continues } = this.#unread.shift()!;
+    this.isWithinResponse = continues;
     this.#unreadBytes -= bytes.length;
     try {
       return decodeMessage<Response>(this.options.typeName, bytes);

@@ -2,6 +2,7 @@
  * Watches all keys of the source cluster. Delivers each revision once, complete and in order, even across reconnects.
  */
 import type { Revision } from "../base/ids";
+import type { ClientStream } from "../client/grpc-client";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { sleep } from "./ports";
 import { callTimeoutMs, isTransient, type Store, watchRequest } from "./store";
@@ -23,20 +24,33 @@ export class FellBehind extends Error {
 
 const queuedBytesMax = 8 * 1024 ** 2;
 const changeOverheadBytes = 200;
+/** A suitable wait for {@link Follower.take} between two checks for a stall. */
+export const stallCheckMs = 1_000;
 const retryMs = 200;
 const refusalsMax = 5;
 
+function bytesOfChanges(changes: Changes): number {
+  return changes.reduce((sum, { key, value }) => sum + key.length + value.length + changeOverheadBytes, 0);
+}
+
 export class Follower {
+  /** The size of all revisions that have arrived, as {@link bytesOfChanges} counts it. */
+  deliveredBytes = 0;
   readonly #source: Store;
   readonly #ended = new AbortController();
   #queue: KeyValue[][] = [];
   #queuedBytes = 0;
   #received: Revision;
+  #stream: ClientStream<"watch"> | undefined;
   #failure: unknown;
   #arrived = () => {};
   #taken = () => {};
 
-  constructor(source: Store, after: Revision, { reconnects = true } = {}) {
+  constructor(
+    source: Store,
+    readonly after: Revision,
+    { reconnects = true } = {},
+  ) {
     this.#source = source;
     this.#received = after;
     const signal = AbortSignal.any([source.signal, this.#ended.signal]);
@@ -49,6 +63,27 @@ export class Follower {
   [Symbol.dispose](): void {
     this.#ended.abort();
     this.#taken();
+  }
+
+  /** The last revision that has arrived completely. */
+  get received(): Revision {
+    return this.#received;
+  }
+
+  /**
+   * Returns a function that tells whether the source has sent no byte for `callTimeoutMs`. Call that regularly while
+   * revisions are expected. On a slow link, one revision may take much longer than that.
+   */
+  watchForStall(): () => boolean {
+    const { clock } = this.#source;
+    const progressOf = () => `${this.#received} ${this.#stream?.receivedBytes}`;
+    let [progress, heardAtMs] = [progressOf(), clock.monotonicMs()];
+    return () => {
+      // The source has to wait while the queue is not taken.
+      if (progress !== progressOf() || this.#queue.length > 0)
+        [progress, heardAtMs] = [progressOf(), clock.monotonicMs()];
+      return clock.monotonicMs() > heardAtMs + callTimeoutMs;
+    };
   }
 
   /** Removes and returns all queued revisions. If there are none, first waits up to `waitMs` for one. */
@@ -89,30 +124,51 @@ export class Follower {
     }
   }
 
-  /** Resolves with the reason when the server ends the watch. */
+  /**
+   * Resolves with the reason when the server ends the watch. etcd sends up to 1,000 revisions in one response, so each
+   * response is decoded while it arrives. etcd's own fragments would take it CPU time in the square of their events.
+   */
   async #watch(signal: AbortSignal): Promise<string> {
-    const options = { signal, timeoutMs: callTimeoutMs, requiresLeader: true };
-    const stream = await this.#source.client.stream("watch", watchRequest(this.#received + 1), options);
+    const stream = await this.#source.client.stream("watch", watchRequest(this.#received + 1), {
+      signal,
+      timeoutMs: callTimeoutMs,
+      waitsWhileReceiving: true,
+      requiresLeader: true,
+      inParts: true,
+    });
+    this.#stream = stream;
+    let changes: KeyValue[] = [];
+    let ending: { readonly reason: string } | undefined;
     for await (const { events, canceled, compactRevision, cancelReason } of stream) {
       if (compactRevision > 0n) throw new FellBehind();
-      if (canceled) return cancelReason;
-      for (const [revision, changes] of Map.groupBy(
-        events.map(({ kv }) => kv!),
-        ({ modRevision }) => Number(modRevision),
-      )) {
-        // Revisions must be consecutive. A gap occurs when an older etcd omits a delete at the compacted
-        // revision.
-        if (revision !== this.#received + 1) throw new FellBehind(this.#received);
-        this.#received = revision;
-        this.#queue.push(changes);
-        for (const { key, value } of changes)
-          this.#queuedBytes += key.length + value.length + changeOverheadBytes;
+      // Even the fields of a cancellation may arrive in separate parts.
+      if (canceled || ending) ending = { reason: cancelReason || (ending?.reason ?? "") };
+      if (ending && !stream.isWithinResponse) return ending.reason;
+      for (const { kv } of events) {
+        if (changes.length > 0 && changes[0]!.modRevision !== kv!.modRevision) {
+          this.#enqueue(changes);
+          changes = [];
+        }
+        changes.push(kv!);
       }
-      if (events.length > 0) this.#arrived();
+      // A response never ends within a revision.
+      if (changes.length > 0 && !stream.isWithinResponse) this.#enqueue(changes.splice(0));
       if (this.#queuedBytes > queuedBytesMax && !signal.aborted)
         await new Promise<void>((resolve) => (this.#taken = resolve));
     }
     return "no reason given";
+  }
+
+  #enqueue(changes: KeyValue[]): void {
+    const revision = Number(changes[0]!.modRevision);
+    // Revisions must be consecutive. A gap occurs when an older etcd omits a delete at the compacted revision.
+    if (revision !== this.#received + 1) throw new FellBehind(this.#received);
+    this.#received = revision;
+    this.#queue.push(changes);
+    const bytes = bytesOfChanges(changes);
+    this.#queuedBytes += bytes;
+    this.deliveredBytes += bytes;
+    this.#arrived();
   }
 }
 
@@ -126,10 +182,11 @@ export async function readHistory(
   if (after >= last) return true;
   using follower = new Follower(store, after);
   try {
-    for (let seen = after, heardAtMs = store.clock.monotonicMs(); seen < last;) {
-      if (store.clock.monotonicMs() > heardAtMs + callTimeoutMs) return false;
-      for (const change of (await follower.take(callTimeoutMs)).flat()) {
-        [seen, heardAtMs] = [Number(change.modRevision), store.clock.monotonicMs()];
+    const isStalled = follower.watchForStall();
+    for (let seen = after; seen < last;) {
+      if (isStalled()) return false;
+      for (const change of (await follower.take(stallCheckMs)).flat()) {
+        seen = Number(change.modRevision);
         visit(change);
       }
     }

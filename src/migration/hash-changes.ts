@@ -1,7 +1,9 @@
 /** Hashes a range of revisions. A new watch reads them from the stored history, independently of what was copied. */
 import { toBinaryString } from "../base/bytes";
 import type { Revision } from "../base/ids";
-import { type Member, timeout } from "./ports";
+import type { Clock } from "../base/ports";
+import type { ClientStream } from "../client/grpc-client";
+import type { Member } from "./ports";
 import { callTimeoutMs, type Store, watchRequest } from "./store";
 
 /**
@@ -38,9 +40,9 @@ export async function hashOfChanges(
 
 async function* changesOf(store: Store, member: Member, after: Revision, last: Revision) {
   if (after === last) return;
-  using deadline = timeout(store.clock, callTimeoutMs);
-  const signal = AbortSignal.any([store.signal, deadline.signal]);
-  const stream = await member.stream("watch", watchRequest(after + 1), { signal });
+  const options = { signal: store.signal, timeoutMs: callTimeoutMs, waitsWhileReceiving: true };
+  const stream = await member.stream("watch", watchRequest(after + 1), options);
+  using _ = cancelWhenStalled(store.clock, stream);
   for await (const { events, canceled } of stream) {
     if (canceled) break;
     for (const { kv } of events) if (kv!.modRevision <= last) yield kv!;
@@ -48,4 +50,15 @@ async function* changesOf(store: Store, member: Member, after: Revision, last: R
     if ((events.at(-1)?.kv!.modRevision ?? 0n) >= last) return;
   }
   throw new Error("the watch ended early");
+}
+
+function cancelWhenStalled(clock: Clock, stream: ClientStream<"watch">): Disposable {
+  let receivedBytes = stream.receivedBytes;
+  const check = (): void => {
+    if (stream.receivedBytes === receivedBytes) return stream.cancel();
+    receivedBytes = stream.receivedBytes;
+    cancelTimer = clock.after(callTimeoutMs, check);
+  };
+  let cancelTimer = clock.after(callTimeoutMs, check);
+  return { [Symbol.dispose]: () => cancelTimer() };
 }

@@ -270,10 +270,10 @@ export class LiveMigration {
     // A round lasts at least `pollMs`, even if the target reaches `goal` sooner, unless the source is frozen.
     // Without this minimum, `source.revision()` would be called after every write.
     const isTooShort = (): boolean => !this.#isFrozen && this.#nowMs() < startedAtMs + pollMs;
-    let heardAtMs = startedAtMs;
+    const isStalled = watch.follower.watchForStall();
     while (target.revision < goal || isTooShort()) {
-      if (await this.#applyNext(watch.follower)) heardAtMs = watch.changedAtMs = this.#nowMs();
-      else if (this.#nowMs() > heardAtMs + callTimeoutMs) return false;
+      if (await this.#applyNext(watch.follower)) watch.changedAtMs = this.#nowMs();
+      else if (isStalled()) return false;
     }
     return true;
   }

@@ -2,6 +2,7 @@
 import { type ClientOptions, GrpcClient } from "../client/grpc-client";
 import { systemClock } from "../base/system";
 import type { Clock } from "../base/ports";
+import { quotaInMetrics } from "./source-quota";
 
 export type Member = Pick<GrpcClient, "call" | "stream">;
 
@@ -12,11 +13,14 @@ export interface StoreClient extends Pick<GrpcClient, "options" | "call" | "stre
 export interface MigrationPorts {
   readonly clock: Clock;
   connect(options: ClientOptions): StoreClient;
+  /** Absent if the clusters have no metrics. */
+  readonly quotaInMetrics?: typeof quotaInMetrics;
 }
 
 export const systemPorts: MigrationPorts = {
   clock: systemClock,
   connect: (options) => new GrpcClient(options),
+  quotaInMetrics,
 };
 
 /** Rejects with the reason of `signal` when that is aborted. */

@@ -38,6 +38,8 @@ const retryMs = 200;
 const leaseListsMax = 5;
 const pageBytes = 4 * 1024 ** 2;
 const pageKeysMax = 10_000;
+/** A quota changes only with a restart. */
+const metricsIntervalMs = 600_000;
 /** The alarm that blocks writes to the source. */
 const freezeAlarm = { memberID: freezeMemberId, alarm: AlarmType.CORRUPT };
 
@@ -75,11 +77,18 @@ export function isTooLarge(error: unknown): boolean {
   );
 }
 
+/** See {@link Store.hasWeakFreeze}. */
+export function freezesWeakly(version: string): boolean {
+  return /^3\.[0-5]\./.test(version);
+}
+
 export class Store {
   readonly client: StoreClient;
   readonly clock: Clock;
   #hasAnswered = false;
   failedCalls = 0;
+  #quotaInMetrics: number | undefined;
+  #metricsReadAtMs = -Infinity;
   /**
    * The credentials to try, in order. The target has two: its own, and the source's. Its own may stop working when the
    * migration replaces the target's users with those of the source.
@@ -92,7 +101,7 @@ export class Store {
     /** Aborting this signal cancels all calls to the cluster. */
     public signal: AbortSignal,
     otherLogin?: Login,
-    ports = systemPorts,
+    private readonly ports = systemPorts,
   ) {
     const logins = (this.logins = [options.login, otherLogin].filter((login) => login !== undefined));
     this.clock = ports.clock;
@@ -117,7 +126,11 @@ export class Store {
     const { signal, clock } = this;
     for (const untilMs = clock.monotonicMs() + unavailableMsMax; ; await sleep(clock, retryMs)) {
       try {
-        const response = await this.client.call(name, request, { timeoutMs, signal });
+        const response = await this.client.call(name, request, {
+          timeoutMs,
+          signal,
+          waitsWhileReceiving: true,
+        });
         this.#hasAnswered = true;
         return response;
       } catch (error) {
@@ -213,6 +226,18 @@ export class Store {
     }
   }
 
+  /** The quota, given what Status reports. Negative if it is disabled, and undefined if it is unknown. */
+  async quotaBytes(reported: number | undefined): Promise<number | undefined> {
+    if (reported) return reported;
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs >= this.#metricsReadAtMs + metricsIntervalMs) {
+      const { options, ports, signal } = this;
+      this.#quotaInMetrics = await ports.quotaInMetrics?.(options.endpoints[0]!, options, signal);
+      this.#metricsReadAtMs = nowMs;
+    }
+    return this.#quotaInMetrics;
+  }
+
   /** 0 for etcd 3.4, which does not report it. */
   async authRevision(): Promise<number> {
     return Number((await this.callIfKnown("authStatus", {}))?.authRevision ?? 0);
@@ -259,7 +284,7 @@ export class Store {
    * checks for users and roles, and a NOSPACE alarm ends the freeze, although that stays in the list of alarms.
    */
   async hasWeakFreeze(): Promise<boolean> {
-    return /^3\.[0-5]\./.test((await this.call("status", {})).version);
+    return freezesWeakly((await this.call("status", {})).version);
   }
 
   /** Tests the freeze with a write that has no effect. */

@@ -17,6 +17,7 @@ import type { Clock } from "../../../src/base/ports";
 import { EncodedMessage } from "../../../src/proto/encoded-message";
 import {
   Auth,
+  Cluster,
   KV,
   Lease,
   Maintenance,
@@ -26,7 +27,14 @@ import {
 } from "../../../src/proto/gen/etcd/rpc_pb";
 import { Move } from "../../../src/proto/gen/keelson/move_pb";
 
-const methods = { ...KV.method, ...Lease.method, ...Maintenance.method, ...Auth.method, ...Move.method };
+const methods = {
+  ...KV.method,
+  ...Lease.method,
+  ...Maintenance.method,
+  ...Auth.method,
+  ...Cluster.method,
+  ...Move.method,
+};
 type Methods = typeof methods;
 type Reply<Output extends DescMessage> = Answer<Output> | MessageInitShape<Output>;
 
@@ -122,27 +130,42 @@ export class SimulatedClient implements StoreClient {
   async stream<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,
-    { signal }: CallOptions = {},
+    { signal, inParts = false }: CallOptions = {},
   ): Promise<ClientStream<Name>> {
     if (name !== "watch" || this.server.watch === undefined) throw new Error(`${name} is not simulated`);
     const responses = this.server.watch(create(WatchRequestSchema, request as RequestOf<"watch">));
-    const iterator = this.#deliver(responses, signal) as AsyncIterator<unknown>;
-    return {
+    const stream = {
+      receivedBytes: 0,
+      isWithinResponse: false,
+      isCanceled: false,
       send() {},
-      cancel() {},
+      cancel: () => void (stream.isCanceled = true),
       [Symbol.asyncIterator]: () => iterator as AsyncIterator<ResponseOf<Name>>,
     };
+    const iterator: AsyncIterator<unknown> = this.#deliver(responses, stream, inParts, signal);
+    return stream;
   }
 
   async *#deliver(
     responses: Iterable<MessageInitShape<typeof WatchResponseSchema>>,
+    stream: { receivedBytes: number; isWithinResponse: boolean; readonly isCanceled: boolean },
+    inParts: boolean,
     signal: AbortSignal | undefined,
   ) {
     const { clock, rng } = this.process;
     for (const response of responses) {
-      if (this.process.isKilled) await Promise.withResolvers().promise;
-      if (this.#strikes(100)) throw connectionLost();
-      yield create(WatchResponseSchema, response);
+      const { events = [] } = response;
+      // A part may end within a revision, and the connection may break there.
+      const cut = inParts && events.length > 1 ? rng.below(events.length) : 0;
+      const parts = cut > 0 ? [{ events: events.slice(0, cut) }, { events: events.slice(cut) }] : [response];
+      for (const part of parts) {
+        if (this.process.isKilled) await Promise.withResolvers().promise;
+        if (stream.isCanceled) return;
+        if (this.#strikes(100)) throw connectionLost();
+        stream.receivedBytes += part.events?.length ?? 0;
+        stream.isWithinResponse = part !== parts.at(-1);
+        yield create(WatchResponseSchema, part);
+      }
       // During a long pause, a compaction of the source may overtake the watch.
       await sleep(clock, this.#strikes(50) ? rng.below(3_000) : 10 + rng.below(100), signal);
     }
