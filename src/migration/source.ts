@@ -25,19 +25,26 @@ import {
 /** TTLs in seconds. */
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
 
+export interface DownloadOptions {
+  /** Replaces the store's signal. */
+  readonly signal?: AbortSignal;
+  /** After this time, the server ends the download by itself. */
+  readonly deadlineMs?: number | undefined;
+}
+
 /** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may use encryption at rest. */
 export async function takeSnapshot(
   source: Store,
   workDirectory: string,
   progress: Progress,
-  downloadsMax = 3,
+  { downloadsMax = 3, ...options }: DownloadOptions & { readonly downloadsMax?: number } = {},
 ): Promise<EtcdDatabase> {
   using file = workFileIn(workDirectory, "snapshot");
   const { path } = file;
   const keys = throwawayKeys();
   for (let attempt = 1; ; attempt++) {
     try {
-      await download(source, path, keys, progress);
+      await download(snapshotPieces(source, progress, options), path, keys);
       break;
     } catch (error) {
       if ((error as NodeJS.ErrnoException).syscall === "write") {
@@ -57,23 +64,30 @@ export async function takeSnapshot(
   );
 }
 
-async function download(source: Store, path: string, keys: DataKeys, progress: Progress): Promise<void> {
+async function download(pieces: AsyncIterable<Uint8Array>, path: string, keys: DataKeys): Promise<void> {
   const file = openSync(path, "w", 0o600);
   try {
     const encoder = new FileEncoder(keys);
-    for await (const piece of snapshotPieces(source, progress)) writeFileSync(file, encoder.encode(piece));
+    for await (const piece of pieces) writeFileSync(file, encoder.encode(piece));
     writeFileSync(file, encoder.end());
   } finally {
     closeSync(file);
   }
 }
 
-export async function* snapshotPieces(store: Store, progress: Progress): AsyncGenerator<Uint8Array, void> {
+export async function* snapshotPieces(
+  store: Store,
+  progress: Progress,
+  { signal: given = store.signal, deadlineMs }: DownloadOptions = {},
+): AsyncGenerator<Uint8Array, void> {
   // A snapshot contains only applied entries. This read makes the member catch up first.
   await store.revision();
   const stalled = new AbortController();
-  const signal = AbortSignal.any([store.signal, stalled.signal]);
-  const stream = await store.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs });
+  const signal = AbortSignal.any([given, stalled.signal]);
+  const deadline = deadlineMs !== undefined && {
+    metadata: { "grpc-timeout": `${Math.ceil(deadlineMs / 1_000)}S` },
+  };
+  const stream = await store.client.stream("snapshot", {}, { signal, timeoutMs: hashTimeoutMs, ...deadline });
   const timer = setTimeout(() => stalled.abort(new Error("the snapshot download stalled")), unavailableMsMax);
   try {
     let bytes = 0;

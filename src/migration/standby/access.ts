@@ -1,136 +1,153 @@
-/** Keeps the standby's users and roles equal to the source's. Snapshots only supply password hashes and revocations. */
+/** Keeps the standby's users and roles equal to the source's. Snapshots only supply the password hashes. */
 import { messageOf } from "../../base/errors";
 import { hourMs } from "../../base/text/duration";
 import type { User } from "../../proto/gen/etcd/auth_pb";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
-import { hasOutdatedPasswords, type SourceAccess } from "../../state/standby/record";
+import { hasOutdatedPasswords, seenRevision, type SourceAccess } from "../../state/standby/record";
 import { nameOf, textOf } from "../etcd-users";
 import { withAuthOf } from "../kept-auth";
-import { allKeys, ignoring } from "../store";
+import { allKeys, freezesWeakly, ignoring } from "../store";
 import type { SourceSnapshot } from "../target";
+import type { ImportedAuth, StandbyHost, StandbyView } from "./host";
 import { pause, type Session } from "./session";
 import { downloadSnapshot, snapshotWaitMs } from "./snapshot-pace";
-import { frozenSourceText } from "./source";
+import { frozenSourceText, type StandbySource } from "./source";
 import { type AccessReading, readAccess } from "./source-access";
+import type { SourceStatus } from "./source-status";
 
 /** etcd passes each read of users or roles through its Raft log, and on etcd 3.4 each poll reads all of them. */
-const pollMs = { withRevision: 5_000, etcd34: 30_000 };
+const etcd34PollMs = 25_000;
 const passwordCheckMs = 1_000;
 const etcd34PasswordsMs = 24 * hourMs;
+/** A poll waits this long for the session's connection, which may be congested, and then only withdraws access. */
+const historyCheckTimeoutMs = 10_000;
 
-/** A snapshot of the source, and the version of its users just before it was requested. */
+/** A snapshot of the source, and the version of its users and the time just before it was requested. */
 interface Passwords {
   readonly snapshot: SourceSnapshot;
   readonly version: string;
+  readonly atMs: number;
 }
 
+/** Withdrawing access needs only a response from the source. Granting it needs a session that has checked its history. */
 export class AccessCopier {
   /** Why the last snapshot for passwords failed. Keys are followed nevertheless. */
   problem: string | undefined;
-  #isTrusted = false;
+  #trusted: Session | undefined;
   #lastUpdate: Promise<unknown> = Promise.resolve();
+  #polledAtMs = -Infinity;
 
-  constructor(private readonly session: Session) {}
+  constructor(private readonly host: StandbyHost) {}
 
-  async sourceVersion(): Promise<string> {
-    return (await readAccess(this.session.source)).version;
+  async sourceVersion({ control }: Session): Promise<string> {
+    return (await readAccess(control)).version;
   }
 
   /** Copies users and roles. Call this once the source is known to continue the standby's history. */
-  trustSource(passwords?: Passwords): Promise<void> {
-    this.#isTrusted = true;
-    return this.#update(passwords);
+  trustSource(session: Session, passwords?: Passwords): Promise<void> {
+    this.#trusted = session;
+    return this.#inTurn(() => this.#update(session.control, session, passwords));
   }
 
-  async followUsers(): Promise<void> {
-    const { session } = this;
-    for (;;) {
-      const { access } = (await session.host.view()).record;
-      await pause(session, access?.revision === 0 && access.hasUsers ? pollMs.etcd34 : pollMs.withRevision);
-      await this.#update();
+  /** Call this every few seconds, with any connection to the source. */
+  async poll(source: StandbySource): Promise<void> {
+    const { access } = (await this.host.view()).record;
+    const startedAtMs = source.clock.monotonicMs();
+    const isCostly = access?.revision === 0 && access.hasUsers;
+    if (access === undefined || (isCostly && startedAtMs < this.#polledAtMs + etcd34PollMs)) return;
+    await this.#inTurn(() => {
+      const session = this.#trusted;
+      const isChecked =
+        session?.source.signal.aborted === false && session.source.endpoint === source.endpoint;
+      return this.#update(source, isChecked ? session : undefined);
+    });
+    this.#polledAtMs = startedAtMs;
+  }
+
+  async followPasswords(session: Session): Promise<void> {
+    for (; ; await pause(session, passwordCheckMs)) {
+      const { record, nowMs } = await this.host.view();
+      if (!needsPasswords(record.access, nowMs)) this.problem = undefined;
+      else if (!session.source.wasFrozen && snapshotWaitMs(record.passwordSnapshotsAtMs, nowMs) === 0)
+        await this.#copyPasswords(session, nowMs);
     }
   }
 
-  async followPasswords(): Promise<void> {
-    const { session } = this;
-    for (; ; await pause(session, passwordCheckMs)) {
-      const { record, nowMs } = await session.host.view();
-      const isAllowed =
-        !session.source.wasFrozen && snapshotWaitMs(record.passwordSnapshotsAtMs, nowMs) === 0;
-      if (!isAllowed || !needsPasswords(record.access, nowMs)) continue;
-      try {
-        const version = await this.sourceVersion();
-        using snapshot = await downloadSnapshot(session, "passwordSnapshotsAtMs");
-        await this.#update({ snapshot, version });
-        this.problem = undefined;
-      } catch (error) {
+  async #copyPasswords(session: Session, atMs: number): Promise<void> {
+    try {
+      const version = await this.sourceVersion(session);
+      using snapshot = await downloadSnapshot(session, "passwordSnapshotsAtMs");
+      await this.trustSource(session, { snapshot, version, atMs });
+      this.problem = undefined;
+    } catch (error) {
+      if (!session.source.signal.aborted)
         this.problem = `cannot copy the source's passwords: ${messageOf(error)}`;
-      }
     }
   }
 
   /** Updates run one at a time, so that an older reading never replaces a newer one. */
-  #update(passwords?: Passwords): Promise<void> {
-    const update = this.#lastUpdate.then(() => this.#updateNow(passwords));
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const update = this.#lastUpdate.then(work);
     this.#lastUpdate = Promise.allSettled([update]);
     return update;
   }
 
-  async #updateNow(passwords: Passwords | undefined): Promise<void> {
-    const { host, source } = this.session;
-    const known = (await host.view()).record.access;
+  /** `trusted` is a session with the same endpoint as `source`. */
+  async #update(source: StandbySource, trusted: Session | undefined, passwords?: Passwords): Promise<void> {
+    const view = await this.host.view();
+    const known = view.record.access;
     const reading = await readAccess(source);
     const isNew = passwords !== undefined || reading.version !== known?.version;
-    const isLater = isLaterVersion(reading, known) && uncheckedVersionOf(reading) !== known?.version;
-    const listed = isNew && (this.#isTrusted || isLater) ? await reading.contents() : undefined;
-    const isChecked =
-      listed !== undefined && this.#isTrusted && (passwords !== undefined || (await this.#hasOwnRevision()));
+    const mayWithdraw = isLaterVersion(reading, known) && uncheckedVersionOf(reading) !== known?.version;
+    if (!isNew || (trusted === undefined && !mayWithdraw)) return;
+    const listed = { ...(await reading.contents()), generations: await source.generations() };
+    const isChecked = trusted !== undefined && (passwords !== undefined || (await hasOwnRevision(trusted)));
     // Any client can change the users of a frozen etcd 3.4 or 3.5, so check for a freeze after reading them.
-    await source.inspect();
-    if (source.wasFrozen && known === undefined) throw new Error(frozenSourceText);
-    if (listed === undefined || source.wasFrozen) return;
-    if (isChecked) await this.#store(reading, listed, passwords);
-    else if (isLater) await this.#storeRemovals(reading, listed, known!);
-  }
-
-  /** An online restore of the source compacts it, and the session may not have noticed that yet. */
-  async #hasOwnRevision(): Promise<boolean> {
-    const { source, target } = this.session;
-    const read = source.call("range", {
-      key: allKeys.key,
-      countOnly: true,
-      revision: BigInt(target.revision),
-    });
-    return (await read.catch(ignoring("compacted"))) !== undefined;
+    const status = await source.status();
+    const permitted = permittedChanges(status, view);
+    if (isChecked && permitted === "all") return this.#store(source, reading, listed, passwords);
+    if (mayWithdraw && permitted !== "none") await this.#storeRemovals(source, reading, listed, known!);
+    if (status.refusal !== undefined) throw new Error(status.refusal);
+    // The first copy must not store keys without their access control.
+    if (known === undefined)
+      throw new Error(status.isFrozen ? frozenSourceText : "cannot copy the source's users");
   }
 
   /** The source may have been restored with earlier users, so nothing that it grants is copied. */
-  async #storeRemovals(reading: AccessReading, listed: AuthContents, known: SourceAccess): Promise<void> {
-    const { host } = this.session;
+  async #storeRemovals(
+    source: StandbySource,
+    reading: AccessReading,
+    listed: ImportedAuth,
+    known: SourceAccess,
+  ): Promise<void> {
+    const { host } = this;
     const access = { ...known, version: uncheckedVersionOf(reading), revision: reading.revision };
-    if (!known.hasUsers) return host.save({ access, needsCredentials: true });
-    const auth = commonAccess(await host.auth(), listed);
-    const verifiedUsers = known.isEnabled ? await this.#verifyOwnLogin(auth.users) : [rootName];
+    const credentials = reading.isEnabled && { needsCredentials: true };
+    if (!known.hasUsers) return host.save({ access, ...credentials });
+    const own = await host.auth();
+    const auth = commonAccess(own, withAuthOf(own, listed));
+    const verifiedUsers = known.isEnabled ? await verifyOwnLogin(source, auth.users) : [rootName];
     await host.save(
-      { access: { ...access, verifiedUsers }, needsCredentials: true },
-      { ...auth, generations: [] },
+      { access: { ...access, verifiedUsers }, ...credentials },
+      { ...auth, generations: listed.generations },
     );
   }
 
   async #store(
+    source: StandbySource,
     { version, revision, isEnabled }: AccessReading,
-    listed: AuthContents,
+    listed: ImportedAuth,
     passwords: Passwords | undefined,
   ): Promise<void> {
-    const { host } = this.session;
-    const { record, nowMs } = await host.view();
+    const { host } = this;
+    const { record } = await host.view();
     const hadUsers = record.access?.hasUsers === true;
     const access: SourceAccess = {
       version,
       revision,
       isEnabled,
       hasUsers: listed.users.length > 0,
-      passwords: passwords ? { version: passwords.version, atMs: nowMs } : record.access?.passwords,
+      passwords: passwords ? { version: passwords.version, atMs: passwords.atMs } : record.access?.passwords,
       verifiedUsers: [],
     };
     // The standby keeps its own users and roles until the source has users.
@@ -138,28 +155,50 @@ export class AccessCopier {
     const withHashes = passwords?.snapshot.auth() ?? (hadUsers ? await host.auth() : undefined);
     const users = withPasswordsOf(withHashes?.users ?? [], listed.users);
     // If the source has authentication disabled, a login is possible only with the standby's own root.
-    const verifiedUsers = isEnabled ? await this.#verifyOwnLogin(users) : [rootName];
+    const verifiedUsers = isEnabled ? await verifyOwnLogin(source, users) : [rootName];
     const generations = Array.from(passwords?.snapshot.generations() ?? [], ([user, generation]) => ({
       user,
       generation: BigInt(generation),
     }));
     await host.save(
       { access: { ...access, verifiedUsers }, ...(isEnabled && { needsCredentials: true }) },
-      { ...withAuthOf(await host.auth(), { ...listed, users }), generations },
+      {
+        ...withAuthOf(await host.auth(), { ...listed, users }),
+        generations: [...generations, ...listed.generations],
+      },
     );
   }
+}
 
-  /** Returns the standby's own user if the source still accepts the password that its stored hash stands for. */
-  async #verifyOwnLogin(users: readonly User[]): Promise<string[]> {
-    const { source } = this.session;
-    const { login } = source.options;
-    const hash = users.find((user) => nameOf(user) === login?.name)?.password;
-    if (login === undefined || !hash?.length) return [];
-    const isAccepted = await source.call("authenticate", login).catch(ignoring("authFailed"));
-    // bcrypt ignores all but the first 72 bytes.
-    const password = Buffer.from(login.password).subarray(0, 72);
-    return isAccepted && (await Bun.password.verify(password, hash).catch(() => false)) ? [login.name] : [];
-  }
+/** Which changes of users may be taken from a member that has this status after it has listed them. */
+function permittedChanges(
+  status: SourceStatus,
+  { record, revision }: StandbyView,
+): "all" | "removals" | "none" {
+  // Listing the users has brought the member up to date, so a lower revision belongs to another history.
+  if (status.revision < seenRevision(record, revision)) return "none";
+  if (status.isFrozen) return freezesWeakly(status.version) ? "none" : "removals";
+  return status.refusal === undefined ? "all" : "removals";
+}
+
+/** An online restore of the source compacts it, and the session may not have noticed that yet. */
+function hasOwnRevision({ source, target }: Session): Promise<boolean> {
+  const request = { key: allKeys.key, countOnly: true, revision: BigInt(target.revision) };
+  return source.call("range", request, historyCheckTimeoutMs).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** Returns the standby's own user if the source still accepts the password that its stored hash stands for. */
+async function verifyOwnLogin(source: StandbySource, users: readonly User[]): Promise<string[]> {
+  const { login } = source.options;
+  const hash = users.find((user) => nameOf(user) === login?.name)?.password;
+  if (login === undefined || !hash?.length) return [];
+  const isAccepted = await source.call("authenticate", login).catch(ignoring("authFailed", "authNotEnabled"));
+  // bcrypt ignores all but the first 72 bytes.
+  const password = Buffer.from(login.password).subarray(0, 72);
+  return isAccepted && (await Bun.password.verify(password, hash).catch(() => false)) ? [login.name] : [];
 }
 
 function needsPasswords(access: SourceAccess | undefined, nowMs: number): boolean {
@@ -174,7 +213,11 @@ function needsPasswords(access: SourceAccess | undefined, nowMs: number): boolea
  * this rule keeps a source that was wiped, or restored offline, from removing users.
  */
 function isLaterVersion(reading: AccessReading, known: SourceAccess | undefined): boolean {
-  return known !== undefined && reading.isEnabled && reading.revision >= known.revision;
+  if (known === undefined || reading.revision < known.revision) return false;
+  // Every etcd 3.4 has revision 0.
+  return (
+    reading.isEnabled || reading.revision > known.revision || (reading.revision === 0 && !known.isEnabled)
+  );
 }
 
 /** Differs from the source's version, so that passwords are suspended, and everything is copied after the check. */

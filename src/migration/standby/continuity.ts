@@ -1,9 +1,8 @@
 /** Checks that the source continues the standby's history, before a session changes any key. */
 import type { Revision } from "../../base/ids";
 import { isPartial, seenRevision } from "../../state/standby/record";
-import { type Changes, Follower } from "../follower";
+import { type Changes, Follower, stallCheckMs } from "../follower";
 import { compactionAfter } from "../source";
-import { callTimeoutMs } from "../store";
 import type { SourceSnapshot } from "../target";
 import { KeyComparison } from "./compare";
 import { ownKeys, type StandbyHost, type StandbyView } from "./host";
@@ -12,29 +11,37 @@ import { Diverged, type Session } from "./session";
 
 /** How many revisions a new watch repeats. If fewer than the minimum are available, all keys are compared instead. */
 const overlapRevisions = { max: 100, min: 10 };
+/** If the maximum would be larger than this, only the minimum is repeated. */
+const overlapBytesMax = 2 * 1024 ** 2;
 /** One revision can delete millions of keys. */
 const checkedChangesPerRevision = 10;
+const sliceRows = 10_000;
 
-/** A watch of the source, and the revisions after the standby's that it has already delivered. */
-export interface CheckedWatch {
-  readonly follower: Follower;
-  readonly received: readonly Changes[];
-}
-
-/** Requires that the source can still read the standby's revision. The watch ends with the session. */
-export async function openCheckedWatch(session: Session, view: StandbyView): Promise<CheckedWatch> {
-  const { source, host } = session;
+/** Starts a watch that repeats the standby's last revisions. The source must still be able to read the last one. */
+export async function openWatch({ source, host }: Session, view: StandbyView): Promise<Follower> {
   const { revision } = view;
   // The watch starts above both compactions, because an older etcd omits the deletes of the compacted revision itself.
-  const oldest = Math.max(1, revision - overlapRevisions.max, view.compactedRevision, view.lastBump);
+  let oldest = Math.max(1, revision - overlapRevisions.max, view.compactedRevision, view.lastBump);
+  if (!(await host.fitsIn(oldest, overlapBytesMax)))
+    oldest = Math.max(oldest, revision - overlapRevisions.min);
   const after = Math.min(revision, (await compactionAfter(source, oldest)) ?? oldest);
-  const follower = new Follower(source, after, { reconnects: false });
-  source.signal.addEventListener("abort", () => follower[Symbol.dispose]());
+  return new Follower(source, after, { reconnects: false });
+}
+
+/** Throws unless the repeated revisions are the standby's. Returns the revisions after the standby's that have arrived meanwhile. */
+export async function checkWatch(
+  session: Session,
+  view: StandbyView,
+  follower: Follower,
+): Promise<Changes[]> {
+  const { source, host } = session;
+  const { revision } = view;
+  const { after } = follower;
   const received: Changes[] = [];
+  const isStalled = follower.watchForStall();
   while (received.length < revision - after) {
-    const more = await follower.take(callTimeoutMs);
-    if (more.length === 0) throw new Error("the source's watch has stalled");
-    for (const changes of more) received.push(changes);
+    if (isStalled()) throw new Error("the source's watch has stalled");
+    for (const changes of await follower.take(stallCheckMs)) received.push(changes);
   }
   for (const changes of received.splice(0, revision - after)) await requireSameRevision(host, changes);
   if ((await source.count(revision)) !== view.keys)
@@ -44,7 +51,7 @@ export async function openCheckedWatch(session: Session, view: StandbyView): Pro
     await new KeyComparison().run(session, "beforeFollowing");
   }
   follower.throwIfEnded();
-  return { follower, received };
+  return received;
 }
 
 /**
@@ -71,7 +78,7 @@ export async function checkSnapshot(
   snapshot: SourceSnapshot,
   { record, revision }: StandbyView,
 ): Promise<void> {
-  const survivors = survivorsIn(snapshot, revision, seenRevision(record, revision));
+  const survivors = await survivorsIn(host, snapshot, revision, seenRevision(record, revision));
   const differs = () =>
     new Diverged(`the source's keys at or below revision ${revision} differ from the standby's`);
   // Only a compaction can have removed the deletion of a key that the snapshot lacks.
@@ -96,12 +103,20 @@ function succeeds(theirs: KeyVersion, own: KeyVersion, revision: Revision): bool
  * The keys that existed at `revision`, as of the snapshot's oldest complete state that is not before `revision`.
  * Throws if the source was restored after revision `seen`.
  */
-function survivorsIn(snapshot: SourceSnapshot, revision: Revision, seen: Revision): Map<string, KeyVersion> {
+async function survivorsIn(
+  host: StandbyHost,
+  snapshot: SourceSnapshot,
+  revision: Revision,
+  seen: Revision,
+): Promise<Map<string, KeyVersion>> {
   const complete = Math.max(revision, snapshot.compactedRevision);
   const survivors = new Map<string, KeyVersion>();
   let newest = snapshot.compactedRevision;
   let restored = snapshot.restoredRevision();
+  let rows = 0;
   for (const { main, record } of snapshot.rows()) {
+    // A call to the host lets the other tasks of this thread run, such as the one that withdraws access.
+    if (++rows % sliceRows === 0) await host.view();
     newest = Math.max(newest, main);
     // Only `--bump-revision` writes a row without a key.
     if (record.length === 0) restored = Math.max(restored, main);

@@ -9,7 +9,7 @@ test("a delayed snapshot names the failure of the last attempt", async () => {
     // Rejecting ends the wait.
     report: ({ text }: Activity) => Promise.reject(new Error(text)),
   };
-  await expect(awaitTurn({ host } as unknown as Session, "no space")).rejects.toThrow(
-    /delayed until .*; the last attempt failed: no space/,
-  );
+  await expect(
+    awaitTurn({ host } as unknown as Session, "the last attempt failed: no space"),
+  ).rejects.toThrow(/delayed until .*; the last attempt failed: no space/);
 });

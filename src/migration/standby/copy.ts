@@ -5,16 +5,32 @@ import type { Display, SourceSnapshot } from "../target";
 import type { AccessCopier } from "./access";
 import { checkSnapshot } from "./continuity";
 import type { StandbyHost, StandbyView } from "./host";
-import { pause, type Session } from "./session";
+import { inspect, pause, type Session } from "./session";
 import { downloadSnapshot, snapshotWaitMs } from "./snapshot-pace";
+import { Spool } from "./spool";
 
 /** Call {@link awaitTurn} first. */
 export async function copySnapshot(session: Session, access: AccessCopier): Promise<void> {
-  const { host, source, target } = session;
-  const view = await host.view();
-  const accessVersion = await access.sourceVersion();
+  const { source, control, downloads } = session;
+  const { sizeBytes } = await inspect(session);
+  const accessVersion = await access.sourceVersion(session);
+  const view = await session.host.view();
   const sourceRevision = await source.revision();
-  source.isCopying = true;
+  source.isCopying = control.isCopying = true;
+  using spool = new Spool(session, sourceRevision, downloads.newSpoolFile(sizeBytes));
+  await importSnapshot(session, view, (snapshot) =>
+    access.trustSource(session, { snapshot, version: accessVersion, atMs: view.nowMs }),
+  );
+  if (session.target.revision >= sourceRevision) await session.host.confirmUntil(view.nowMs);
+  await spool.drain();
+}
+
+async function importSnapshot(
+  session: Session,
+  view: StandbyView,
+  copyUsers: (snapshot: SourceSnapshot) => Promise<void>,
+): Promise<void> {
+  const { host, source, target } = session;
   using snapshot = await displayOf(host).during("downloading a snapshot of the source", (progress) =>
     downloadSnapshot(session, "keySnapshotsAtMs", progress),
   );
@@ -22,20 +38,19 @@ export async function copySnapshot(session: Session, access: AccessCopier): Prom
   const hasGap = snapshot.compactedRevision > view.revision;
   const gap = hasGap ? await prepareGap(host, view, snapshot) : undefined;
   // Users are copied first, so that the keys are never stored without their access control.
-  await access.trustSource({ snapshot, version: accessVersion });
+  await copyUsers(snapshot);
   await host.save({ source: source.clusterId, gap });
   await target.copy(async () => snapshot, { keepsHistory: !hasGap });
-  if (target.revision >= sourceRevision) await host.confirmUntil(view.nowMs);
 }
 
-export async function awaitTurn(session: Session, lastFailure: string | undefined): Promise<void> {
+/** `cause` says why the snapshot is required, or why the last one has failed. */
+export async function awaitTurn(session: Session, cause: string | undefined): Promise<void> {
   const { host } = session;
   const { record, nowMs } = await host.view();
   const waitMs = snapshotWaitMs(record.keySnapshotsAtMs, nowMs);
   if (waitMs === 0) return;
   const text = `a snapshot of the source is required; to limit the load on the source, it is delayed until ${formatTime(nowMs + waitMs)}`;
-  const cause = lastFailure === undefined ? "" : `; the last attempt failed: ${lastFailure}`;
-  await host.report({ kind: "starting", text: text + cause });
+  await host.report({ kind: "starting", text: cause === undefined ? text : `${text}; ${cause}` });
   await pause(session, waitMs);
 }
 

@@ -4,20 +4,21 @@ import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { ClientOptions } from "../../client/grpc-client";
 import { isPartial, seenRevision, standbySourceId } from "../../state/standby/record";
-import { FellBehind } from "../follower";
+import { FellBehind, type Follower } from "../follower";
 import { type BatchLimits, type ImportStore, Importer } from "../importer";
 import { type MigrationPorts, sleep } from "../ports";
 import { allKeys, ignoring } from "../store";
 import { AccessCopier } from "./access";
+import { Backlog, TooFarBehind } from "./backlog";
 import { KeyComparison } from "./compare";
-import { openCheckedWatch } from "./continuity";
+import { checkWatch, openWatch } from "./continuity";
 import { awaitTurn, copySnapshot, displayOf } from "./copy";
-import { applyWrites, confirmRegularly } from "./follow";
+import { applyWrites, confirmRegularly, limitBacklog } from "./follow";
 import { ownKeys, ownLeases, type StandbyHost, type StandbyView } from "./host";
-import { Diverged, type Downloads, runTogether, type Session } from "./session";
-import { snapshotWaitMs } from "./snapshot-pace";
+import { SourceMonitor } from "./monitor";
+import { Diverged, type Downloads, inspect, runTogether, type Session } from "./session";
 import { frozenSourceText, StandbySource } from "./source";
-import { isAccessDenied } from "./source-access";
+import { adviceOnDenial } from "./source-access";
 
 export interface EngineOptions {
   readonly endpoints: readonly string[];
@@ -29,11 +30,6 @@ export interface EngineOptions {
 }
 
 const retryMs = { min: 100, max: 5_000 };
-/**
- * For every 1,000 revisions that etcd sends to a watch that is behind, it reads the whole backlog and blocks writes
- * meanwhile. Above this backlog, a snapshot disturbs it less.
- */
-const backlogRevisionsMax = 20_000;
 
 export class StandbyEngine {
   readonly #comparison = new KeyComparison();
@@ -42,31 +38,55 @@ export class StandbyEngine {
   #failures = 0;
   /** The source's revision when the last session started. */
   #sourceRevision: Revision = 0;
-  /** The revision after which a watch has skipped revisions, so that another watch would too. */
-  #skippedAfter: Revision | undefined;
-  /** The revision that the last snapshot has led to, until the standby has caught up from there. */
-  #copiedTo: Revision | undefined;
+  /** Why only a snapshot can continue, if a watch has shown that. Another watch would fail in the same way. */
+  #watchFailure: string | undefined;
   /** Why the last copy failed. The status repeats this while the next one is delayed. */
   #copyFailure: string | undefined;
+  #session: Session | undefined;
+  readonly #access: AccessCopier;
 
   constructor(
     private readonly host: StandbyHost,
     private readonly options: EngineOptions,
     private readonly signal: AbortSignal,
-  ) {}
+  ) {
+    this.#access = new AccessCopier(host);
+  }
 
   /** Resolves after a divergence. Rejects when `signal` is aborted, or when the host fails. */
   async run(): Promise<void> {
-    const { host, options, signal } = this;
+    const { host, options } = this;
+    const { record, revision } = await host.view();
+    const backlog = new Backlog(record.backlogBasis, revision);
+    const ended = new AbortController();
+    const signal = AbortSignal.any([this.signal, ended.signal]);
+    const monitoring = new SourceMonitor({
+      host,
+      backlog,
+      signal,
+      endpoints: options.endpoints,
+      clock: options.ports.clock,
+      access: this.#access,
+      connect: (endpoint) => this.#connect(endpoint, signal),
+      currentSession: () => this.#session,
+    }).run();
+    const { message } = await this.#runSessions(backlog).finally(() => {
+      ended.abort();
+      return monitoring;
+    });
+    await host.save({ divergence: message, divergedSourceRevision: this.#sourceRevision });
+  }
+
+  async #runSessions(backlog: Backlog): Promise<Diverged> {
+    const { options, signal } = this;
     const { endpoints } = options;
     for (let turn = 0; ;) {
       const endpoint = endpoints[turn % endpoints.length]!;
       try {
-        await this.#runSession(endpoint);
+        await this.#runSession(endpoint, backlog);
       } catch (error) {
         signal.throwIfAborted();
-        if (error instanceof Diverged)
-          return host.save({ divergence: error.message, divergedSourceRevision: this.#sourceRevision });
+        if (error instanceof Diverged) return error;
         await this.#reportFailure(endpoint, error);
         turn++;
         const rounds = Math.floor(this.#failures++ / endpoints.length);
@@ -80,9 +100,10 @@ export class StandbyEngine {
     let text = messageOf(error)
       .replace(`${endpoint}: `, "")
       .replaceAll(/--(?=(?:cacert|cert|key)\b)/g, "--standby-");
-    if (isAccessDenied(error)) {
+    const advice = adviceOnDenial(error);
+    if (advice !== undefined) {
       await this.#noteCredentials();
-      text += "; set --standby-user or --standby-cert to a user with the source's root role";
+      text += `; ${advice}`;
     }
     this.#problems.set(endpoint, text);
     const byText = Map.groupBy(this.#problems.keys(), (one) => this.#problems.get(one));
@@ -95,15 +116,22 @@ export class StandbyEngine {
       await this.host.save({ needsCredentials: true });
   }
 
-  /** Resolves after it has imported a snapshot. A session that follows ends only with an error. */
-  async #runSession(endpoint: string): Promise<void> {
+  /** The connection is opened by its first call. */
+  async #connect(endpoint: string, signal: AbortSignal): Promise<StandbySource> {
     const { host, options } = this;
     const connection = { ...options.connection(), endpoints: [endpoint] };
     if ((connection.login ?? connection.tls?.certFile) !== undefined) await this.#noteCredentials();
-    const view = await host.view();
+    return new StandbySource(connection, signal, options.ports, (await host.view()).record.source);
+  }
+
+  /** Resolves after it has imported a snapshot. A session that follows ends only with an error. */
+  async #runSession(endpoint: string, backlog: Backlog): Promise<void> {
+    const { host, options } = this;
     const ended = new AbortController();
     const signal = AbortSignal.any([this.signal, ended.signal]);
-    using source = new StandbySource(connection, signal, options.ports, view.record.source);
+    using source = await this.#connect(endpoint, signal);
+    using control = await this.#connect(endpoint, signal);
+    const view = await host.view();
     const position = { revision: BigInt(view.revision), step: BigInt(view.step) };
     const target = new Importer(
       importStoreOf(host),
@@ -112,72 +140,89 @@ export class StandbyEngine {
       displayOf(host),
       options.limits,
     );
-    const session: Session = {
-      host,
-      source,
-      target,
-      downloads: options.downloads,
-      end: (reason) => ended.abort(reason),
-    };
-    const access = new AccessCopier(session);
+    const { downloads } = options;
+    const end = (reason?: unknown): void => ended.abort(reason);
+    const session: Session = (this.#session = { host, source, control, backlog, target, downloads, end });
     try {
-      await source.inspect();
+      await inspect(session);
+      // Before the first copy, only this ties the two connections to one cluster.
+      source.clusterId ??= control.clusterId;
       // Only root may list users. Without this check, a rejected snapshot would count towards the pace.
       await source.call("userList", {});
-      const work = (await this.#needsSnapshot(source, view))
-        ? this.#copy(session, access)
-        : this.#follow(session, view, access);
-      await runTogether(session, [work, access.followUsers()]);
+      await ((await this.#needsSnapshot(session, view)) ? this.#copy(session) : this.#follow(session, view));
     } catch (error) {
-      if (error instanceof FellBehind) {
-        if (error.skippedAfter === target.revision) this.#skippedAfter = target.revision;
-        throw new Error("the source has compacted revisions that the standby has not received", {
-          cause: error,
-        });
-      }
-      throw source.wasFrozen && !(error instanceof Diverged) ? new Error(frozenSourceText) : error;
+      throw this.#explained(error, session);
+    } finally {
+      end();
+      this.#session = undefined;
     }
   }
 
-  async #needsSnapshot(source: StandbySource, { record, revision, nowMs }: StandbyView): Promise<boolean> {
+  #explained(error: unknown, { source, target }: Session): unknown {
+    if (error instanceof TooFarBehind) this.#watchFailure = error.message;
+    if (error instanceof FellBehind) {
+      const text = "the source has compacted revisions that the standby has not received";
+      if (error.skippedAfter === target.revision) this.#watchFailure = text;
+      return new Error(text, { cause: error });
+    }
+    return source.wasFrozen && !(error instanceof Diverged) ? new Error(frozenSourceText) : error;
+  }
+
+  async #needsSnapshot(
+    { source, control, backlog }: Session,
+    { record, revision }: StandbyView,
+  ): Promise<boolean> {
     const newest = (this.#sourceRevision = await source.revision());
     const seen = seenRevision(record, revision);
     if (newest < seen) throw new Diverged(`the source's revision has gone back from ${seen} to ${newest}`);
-    if (record.source === undefined || isPartial(record, revision) || this.#skippedAfter === revision)
-      return true;
+    if (record.source === undefined || isPartial(record, revision)) return true;
     const read = source.call("range", { key: allKeys.key, countOnly: true, revision: BigInt(revision) });
     if ((await read.catch(ignoring("compacted"))) === undefined) return true;
-    // The backlog that built up during a copy would build up during the next one too.
-    const isFarBehind = newest - revision > backlogRevisionsMax && this.#copiedTo !== revision;
-    return isFarBehind && snapshotWaitMs(record.keySnapshotsAtMs, nowMs) === 0;
+    if (!(await control.isKeelson())) this.#watchFailure ??= backlog.excess(revision, newest)?.message;
+    return this.#watchFailure !== undefined;
   }
 
-  async #copy(session: Session, access: AccessCopier): Promise<void> {
-    await awaitTurn(session, this.#copyFailure);
+  async #copy(session: Session): Promise<void> {
+    await awaitTurn(session, this.#copyFailure ?? this.#watchFailure);
     this.#copyFailure = undefined;
-    await copySnapshot(session, access).catch((error: unknown) => {
-      this.#copyFailure = messageOf(error);
+    const { revision } = session.target;
+    try {
+      await copySnapshot(session, this.#access);
+    } catch (error) {
+      this.#copyFailure = `the last attempt failed: ${messageOf(error)}`;
       throw error;
-    });
-    this.#copiedTo = session.target.revision;
+    } finally {
+      if (session.target.revision > revision) this.#watchFailure = undefined;
+    }
   }
 
-  async #follow(session: Session, view: StandbyView, access: AccessCopier): Promise<void> {
+  async #follow(session: Session, view: StandbyView): Promise<void> {
+    const { signal } = session.source;
+    using follower = await openWatch(session, view);
+    // The standby may be unable to store anything, and then the other tasks do not end with the session.
+    signal.addEventListener("abort", () => follower[Symbol.dispose]());
+    await runTogether(session, [
+      limitBacklog(session, follower, signal),
+      this.#applyWatch(session, view, follower),
+    ]);
+  }
+
+  async #applyWatch(session: Session, view: StandbyView, follower: Follower): Promise<void> {
     const { host, source } = session;
-    const watch = await openCheckedWatch(session, view);
-    await access.trustSource();
-    const following = { kind: "following", text: `following ${source.options.endpoints.join()}` } as const;
+    const access = this.#access;
+    const received = await checkWatch(session, view, follower);
+    await access.trustSource(session);
+    const following = { kind: "following", text: `following ${source.endpoint}` } as const;
     await host.report(following);
     await runTogether(session, [
-      applyWrites(session, watch),
-      confirmRegularly(session, watch.follower, () => {
+      applyWrites(session, follower, received),
+      confirmRegularly(session, follower, () => {
         this.#problems.clear();
         this.#failures = 0;
-        this.#copiedTo = undefined;
         const text = source.wasFrozen ? frozenSourceText : access.problem;
         return host.report(text === undefined ? following : { kind: "problem", text });
       }),
-      access.followPasswords(),
+      access.followPasswords(session),
       this.#comparison.runDaily(session),
     ]);
   }

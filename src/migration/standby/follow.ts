@@ -1,8 +1,7 @@
-/** The two tasks of a standby that is following: applying the source's writes, and confirming how far it has them. */
-import type { Follower } from "../follower";
-import { callTimeoutMs } from "../store";
-import type { CheckedWatch } from "./continuity";
-import { pause, type Session } from "./session";
+/** The tasks of a standby that is following: applying the source's writes, confirming how far it has them, and giving up. */
+import type { Changes, Follower } from "../follower";
+import { sleep } from "../ports";
+import { inspect, pause, type Session } from "./session";
 import { ownLeases } from "./host";
 import { StandbyLeases } from "./leases";
 
@@ -11,7 +10,12 @@ const batchIntervalMs = 50;
 const leaseIntervalMs = 10_000;
 const confirmationIntervalMs = 1_000;
 
-export async function applyWrites(session: Session, { follower, received }: CheckedWatch): Promise<void> {
+/** `received` was taken from the follower before. */
+export async function applyWrites(
+  session: Session,
+  follower: Follower,
+  received: readonly Changes[],
+): Promise<void> {
   const { host, source, target } = session;
   const { clock } = source;
   const leases = new StandbyLeases(source, target, await ownLeases(host));
@@ -40,7 +44,7 @@ export async function confirmRegularly(
     const goal = await source.revision();
     // A proxy may keep the watch open while the cluster behind it is replaced. The next session examines that.
     if (goal < revision) throw new Error("the source's revision has decreased");
-    await reach(session, goal);
+    await reach(session, follower, goal);
     // If the watch has ended, the response may have come over a new connection, from another cluster.
     follower.throwIfEnded();
     await host.confirmUntil(nowMs);
@@ -49,12 +53,32 @@ export async function confirmRegularly(
   }
 }
 
-async function reach(session: Session, goal: number): Promise<void> {
-  const { target } = session;
-  for (let idleMs = 0; target.revision < goal;) {
-    if (idleMs > callTimeoutMs) throw new Error("the source's watch has stalled");
-    const { revision } = target;
+async function reach(session: Session, follower: Follower, goal: number): Promise<void> {
+  const isStalled = follower.watchForStall();
+  while (session.target.revision < goal) {
+    if (follower.received < goal && isStalled()) throw new Error("the source's watch has stalled");
     await pause(session, batchIntervalMs);
-    idleMs = target.revision === revision ? idleMs + batchIntervalMs : 0;
+  }
+}
+
+/** Throws when so much has not arrived that the watch burdens the source. */
+export async function limitBacklog(
+  session: Session,
+  follower: Follower,
+  signal: AbortSignal,
+): Promise<never> {
+  const { host, control, backlog } = session;
+  // Keelson reads a backlog in slices.
+  const hasLimit = !(await control.isKeelson());
+  for (let { received, deliveredBytes } = follower; ;) {
+    await sleep(control.clock, confirmationIntervalMs, signal);
+    backlog.noteReceived(follower.received - received, follower.deliveredBytes - deliveredBytes);
+    ({ received, deliveredBytes } = follower);
+    const { record, nowMs } = await host.view();
+    const isInSync = nowMs < (record.confirmed?.untilMs ?? 0) + 2 * confirmationIntervalMs;
+    if (isInSync || !hasLimit) continue;
+    const { revision } = await inspect(session);
+    const excess = backlog.excess(follower.received, revision);
+    if (excess !== undefined) throw excess;
   }
 }

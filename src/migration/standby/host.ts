@@ -41,6 +41,8 @@ export interface StandbyHost {
   /** Reads some keys, starting at `from`. This also works on a partial copy. */
   page(from: string, revision: Revision): Promise<KeyPage>;
   version(key: string, revision: Revision): Promise<KeyVersion | undefined>;
+  /** Whether the revisions after `after` have at most about this size. */
+  fitsIn(after: Revision, bytesMax: number): Promise<boolean>;
   /** The id and the TTL of each lease, in turn. A map would take much longer to send. */
   leases(): Promise<BigInt64Array>;
   auth(): Promise<AuthContents>;

@@ -2,7 +2,8 @@
 import { hourMs } from "../../base/text/duration";
 import type { Progress } from "../../storage/snapshot-file";
 import type { SourceSnapshot } from "../target";
-import type { Session } from "./session";
+import { GuardedDownload } from "./download";
+import { inspect, type Session } from "./session";
 
 /** The field of the standby's record that lists the recent snapshots for one purpose. */
 type Purpose = "keySnapshotsAtMs" | "passwordSnapshotsAtMs";
@@ -25,12 +26,15 @@ export function snapshotWaitMs(timesMs: readonly number[] = [], nowMs: number): 
 
 /** Call this when {@link snapshotWaitMs} is 0. A failed download counts too. */
 export async function downloadSnapshot(
-  { host, source, downloads }: Session,
+  session: Session,
   purpose: Purpose,
   progress: Progress = () => {},
 ): Promise<SourceSnapshot> {
-  downloads.requireSpace(source.databaseBytes);
+  const { host, control, downloads } = session;
+  const status = await inspect(session);
+  downloads.requireSpace(status.sizeBytes);
+  const quotaBytes = await control.quotaBytes(status.quotaBytes);
   const { record, nowMs } = await host.view();
   await host.save({ [purpose]: [...recent(record[purpose] ?? [], nowMs), nowMs] });
-  return downloads.take(source, progress);
+  return new GuardedDownload(session, { ...status, quotaBytes }, progress).run();
 }

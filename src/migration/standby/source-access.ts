@@ -54,14 +54,13 @@ async function listAccounts(source: StandbySource): Promise<Pick<AuthContents, "
   return accounts;
 }
 
-/** Whether the source has rejected the standby's credentials, or the lack of them. */
-export function isAccessDenied(error: unknown): boolean {
-  return wasRefused(
-    error,
-    "authFailed",
-    "userEmpty",
-    "userNotFound",
-    "permissionDenied",
-    "certificateRevoked",
-  );
+/** What to do if the source has rejected the standby's credentials, or the lack of them. Undefined for other errors. */
+export function adviceOnDenial(error: unknown): string | undefined {
+  if (wasRefused(error, "authFailed"))
+    return "check --standby-user and --standby-password-file; the user must exist on the source, and have that password";
+  if (wasRefused(error, "certificateRevoked"))
+    return "issue a new certificate on the source, and replace the files of --standby-cert and --standby-key";
+  if (wasRefused(error, "userEmpty", "userNotFound", "permissionDenied"))
+    return "set --standby-user or --standby-cert to a user with the source's root role";
+  return undefined;
 }

@@ -1,7 +1,6 @@
 /** A standby's connection to one member of its source. It can only read, and fails when the connection breaks. */
 import { assert } from "../../base/assert";
-import { freezeMemberId } from "../../base/domain/migration-freeze";
-import { GrpcCode, refusals } from "../../base/errors";
+import { GrpcCode } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import {
   type ClientOptions,
@@ -12,15 +11,18 @@ import {
   wasRefused,
 } from "../../client/grpc-client";
 import type { ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
+import type { MoveInResponse } from "../../proto/gen/keelson/move_pb";
 import { type MigrationPorts, sleep } from "../ports";
-import { isTransient, Store, unavailableMsMax } from "../store";
+import { answerOf, isTransient, Store, unavailableMsMax } from "../store";
+import { type SourceStatus, sourceStatusOf } from "./source-status";
 
-/** Besides these unary methods, a standby uses the streams Watch and Snapshot. */
+/** Besides these unary methods, a standby uses the streams Watch and Snapshot, and the query of `#queryKeelson`. */
 const permitted: ReadonlySet<MethodName> = new Set<MethodName>([
   "authenticate",
   "authStatus",
   "leaseLeases",
   "leaseTimeToLive",
+  "memberList",
   "range",
   "roleGet",
   "roleList",
@@ -28,19 +30,24 @@ const permitted: ReadonlySet<MethodName> = new Set<MethodName>([
   "userGet",
   "userList",
 ]);
-const timeoutMs = 10_000;
+const usualTimeoutMs = 10_000;
 const retryMs = 500;
 
 export const frozenSourceText =
   "the source is frozen by keelson migrate; complete that cut-over, or run keelson ctl alarm disarm on the source";
 
+/** A handler for `catch` that turns a lasting refusal of a request into undefined. */
+export function unlessTransient(error: unknown): undefined {
+  if (answerOf(error) === undefined || isTransient(error)) throw error;
+  return undefined;
+}
+
 export class StandbySource extends Store {
-  /** These two are the results of the last {@link inspect}. */
   wasFrozen = false;
-  databaseBytes = 0;
   /** While a snapshot is copied, timeouts and elections are retried, because another download would have to wait. */
   isCopying = false;
   #requiresLogin = false;
+  #isKeelson: boolean | undefined;
 
   /** If `clusterId` is undefined, the first response sets it. */
   constructor(
@@ -52,12 +59,20 @@ export class StandbySource extends Store {
     super("--from", options, signal, undefined, ports);
   }
 
+  get endpoint(): string {
+    return this.options.endpoints[0]!;
+  }
+
+  /** With `timeoutMs`, the call never takes longer than that. Otherwise it waits while data arrives. */
   override async call<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,
+    timeoutMs?: number,
   ): Promise<ResponseOf<Name>> {
     assert(permitted.has(name), `a standby must not call ${name} on its source`);
-    const response = await this.#send(name, request);
+    const response = await (timeoutMs === undefined
+      ? this.#send(name, request)
+      : this.client.call(name, request, { timeoutMs, signal: this.signal }));
     const { clusterId } = (response as { header?: ResponseHeader }).header ?? {};
     if (!clusterId || (this.clusterId ??= hexId(clusterId)) === hexId(clusterId)) return response;
     throw new Error(
@@ -69,7 +84,11 @@ export class StandbySource extends Store {
     const { signal, clock } = this;
     for (const untilMs = clock.monotonicMs() + unavailableMsMax; ; await sleep(clock, retryMs, signal)) {
       try {
-        return await this.client.call(name, request, { timeoutMs, signal });
+        return await this.client.call(name, request, {
+          timeoutMs: usualTimeoutMs,
+          signal,
+          waitsWhileReceiving: true,
+        });
       } catch (error) {
         const isDisconnected = error instanceof Unreachable && error.code !== GrpcCode.deadlineExceeded;
         if (!this.isCopying || !isTransient(error) || isDisconnected || clock.monotonicMs() > untilMs)
@@ -102,17 +121,22 @@ export class StandbySource extends Store {
     ));
   }
 
-  /** Throws if the source must not be followed. */
-  async inspect(): Promise<void> {
-    const { errors, dbSize } = await this.call("status", {});
-    const corrupt = errors.filter((text) => text.includes("CORRUPT"));
-    const isFreeze = (text: string) => text.includes(String(freezeMemberId));
-    this.wasFrozen = corrupt.some(isFreeze);
-    this.databaseBytes = Number(dbSize);
-    if (!corrupt.every(isFreeze)) throw new Error("the source has a CORRUPT alarm, so its data may be wrong");
-    if (errors.includes(refusals.standby.text) || errors.includes(refusals.movingIn.text))
-      throw new Error(
-        "the source is itself a standby or the target of a migration; set --standby-of to the cluster that accepts writes",
-      );
+  async status(timeoutMs?: number): Promise<SourceStatus> {
+    return sourceStatusOf(await this.call("status", {}, timeoutMs));
+  }
+
+  /** etcd does not know the method, and a proxy in front of it may refuse it with any error. */
+  async isKeelson(): Promise<boolean> {
+    return (this.#isKeelson ??= (await this.#queryKeelson().catch(unlessTransient)) !== undefined);
+  }
+
+  /** The revocations of certificates. etcd has none, and Keelson before 0.8.0 has them only in snapshots. */
+  async generations(): Promise<MoveInResponse["generations"]> {
+    return (await this.isKeelson()) ? (await this.#queryKeelson()).generations : [];
+  }
+
+  /** An empty MoveIn request changes nothing. */
+  #queryKeelson(): Promise<MoveInResponse> {
+    return this.#send("moveIn", {});
   }
 }

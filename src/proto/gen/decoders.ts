@@ -150,10 +150,10 @@ import type {
   MoveBatch,
   MoveInResponse_Settings,
   MoveInResponse_Last,
+  MoveBatch_Generation,
   MoveBatch_Lease,
   MoveBatch_Auth,
   MoveInResponse_PrefixQuota,
-  MoveBatch_Generation,
 } from "./keelson/move_pb";
 import type {
   ExportTraceServiceRequest,
@@ -3810,6 +3810,7 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
   let $settings: MoveInResponse["settings"] = undefined;
   let $last: MoveInResponse["last"] = undefined;
   let $standby: MoveInResponse["standby"] = "";
+  let $generations: MoveInResponse["generations"] = [];
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -3839,6 +3840,10 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
       case 66:
         $standby = reader.string();
         break;
+      case 74:
+        $generations.push(decodeMoveBatch_Generation(reader, reader.end(), depth + 1));
+        lowestTag = tag;
+        break;
       default:
         throw unusual;
     }
@@ -3854,6 +3859,7 @@ function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveI
     settings: $settings,
     last: $last,
     standby: $standby,
+    generations: $generations,
   };
 }
 
@@ -4769,6 +4775,28 @@ function decodeMoveInResponse_Last(reader: Reader, end: number, depth: number): 
   };
 }
 
+function decodeMoveBatch_Generation(reader: Reader, end: number, depth: number): MoveBatch_Generation {
+  let $user: MoveBatch_Generation["user"] = "";
+  let $generation: MoveBatch_Generation["generation"] = 0n;
+  for (let lowestTag = 0; reader.at < end;) {
+    const tag = reader.int31();
+    if (tag < lowestTag || depth > 16) throw unusual;
+    lowestTag = tag + 1;
+    switch (tag) {
+      case 10:
+        $user = reader.string();
+        break;
+      case 16:
+        $generation = reader.uint64();
+        break;
+      default:
+        throw unusual;
+    }
+  }
+  if (reader.at !== end) throw unusual;
+  return { $typeName: "keelson.MoveBatch.Generation", user: $user, generation: $generation };
+}
+
 function decodeMoveBatch_Lease(reader: Reader, end: number, depth: number): MoveBatch_Lease {
   let $id: MoveBatch_Lease["id"] = 0n;
   let $ttlSeconds: MoveBatch_Lease["ttlSeconds"] = 0n;
@@ -4863,28 +4891,6 @@ function decodeMoveInResponse_PrefixQuota(
   }
   if (reader.at !== end) throw unusual;
   return { $typeName: "keelson.MoveInResponse.PrefixQuota", prefix: $prefix, unit: $unit, max: $max };
-}
-
-function decodeMoveBatch_Generation(reader: Reader, end: number, depth: number): MoveBatch_Generation {
-  let $user: MoveBatch_Generation["user"] = "";
-  let $generation: MoveBatch_Generation["generation"] = 0n;
-  for (let lowestTag = 0; reader.at < end;) {
-    const tag = reader.int31();
-    if (tag < lowestTag || depth > 16) throw unusual;
-    lowestTag = tag + 1;
-    switch (tag) {
-      case 10:
-        $user = reader.string();
-        break;
-      case 16:
-        $generation = reader.uint64();
-        break;
-      default:
-        throw unusual;
-    }
-  }
-  if (reader.at !== end) throw unusual;
-  return { $typeName: "keelson.MoveBatch.Generation", user: $user, generation: $generation };
 }
 
 export const decoders = new Map<string, Decode>([
@@ -5052,8 +5058,8 @@ export const decoders = new Map<string, Decode>([
   ["keelson.KeptResult.Oversized", decodeKeptResult_Oversized],
   ["keelson.MoveInResponse.Settings", decodeMoveInResponse_Settings],
   ["keelson.MoveInResponse.Last", decodeMoveInResponse_Last],
+  ["keelson.MoveBatch.Generation", decodeMoveBatch_Generation],
   ["keelson.MoveBatch.Lease", decodeMoveBatch_Lease],
   ["keelson.MoveBatch.Auth", decodeMoveBatch_Auth],
   ["keelson.MoveInResponse.PrefixQuota", decodeMoveInResponse_PrefixQuota],
-  ["keelson.MoveBatch.Generation", decodeMoveBatch_Generation],
 ]);

@@ -150,10 +150,10 @@ import type {
   MoveBatch,
   MoveInResponse_Settings,
   MoveInResponse_Last,
+  MoveBatch_Generation,
   MoveBatch_Lease,
   MoveBatch_Auth,
   MoveInResponse_PrefixQuota,
-  MoveBatch_Generation,
 } from "./keelson/move_pb";
 import type {
   ExportTraceServiceRequest,
@@ -2477,6 +2477,12 @@ function encodeStandbyRequest(writer: Writer, message: StandbyRequest): void {
 
 function encodeMoveInResponse(writer: Writer, message: MoveInResponse): void {
   if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.generations.length - 1; i >= 0; i--) {
+    const before = writer.length;
+    encodeMoveBatch_Generation(writer, message.generations[i]!);
+    writer.int31(writer.length - before);
+    writer.int31(74);
+  }
   if (message.standby) {
     writer.string(message.standby);
     writer.int31(66);
@@ -3061,6 +3067,18 @@ function encodeMoveInResponse_Last(writer: Writer, message: MoveInResponse_Last)
   }
 }
 
+function encodeMoveBatch_Generation(writer: Writer, message: MoveBatch_Generation): void {
+  if (message.$unknown !== undefined) throw unusual;
+  if (message.generation) {
+    writer.uint64(message.generation);
+    writer.int31(16);
+  }
+  if (message.user) {
+    writer.string(message.user);
+    writer.int31(10);
+  }
+}
+
 function encodeMoveBatch_Lease(writer: Writer, message: MoveBatch_Lease): void {
   if (message.$unknown !== undefined) throw unusual;
   if (message.ttlSeconds) {
@@ -3115,18 +3133,6 @@ function encodeMoveInResponse_PrefixQuota(writer: Writer, message: MoveInRespons
   }
   if (message.prefix.length) {
     writer.bytes(message.prefix);
-    writer.int31(10);
-  }
-}
-
-function encodeMoveBatch_Generation(writer: Writer, message: MoveBatch_Generation): void {
-  if (message.$unknown !== undefined) throw unusual;
-  if (message.generation) {
-    writer.uint64(message.generation);
-    writer.int31(16);
-  }
-  if (message.user) {
-    writer.string(message.user);
     writer.int31(10);
   }
 }
@@ -3296,8 +3302,8 @@ export const encoders = new Map<string, Encode>([
   ["keelson.KeptResult.Oversized", encodeKeptResult_Oversized],
   ["keelson.MoveInResponse.Settings", encodeMoveInResponse_Settings],
   ["keelson.MoveInResponse.Last", encodeMoveInResponse_Last],
+  ["keelson.MoveBatch.Generation", encodeMoveBatch_Generation],
   ["keelson.MoveBatch.Lease", encodeMoveBatch_Lease],
   ["keelson.MoveBatch.Auth", encodeMoveBatch_Auth],
   ["keelson.MoveInResponse.PrefixQuota", encodeMoveInResponse_PrefixQuota],
-  ["keelson.MoveBatch.Generation", encodeMoveBatch_Generation],
 ]);

@@ -8,6 +8,7 @@ import { type EngineOptions, StandbyEngine } from "../../migration/standby/engin
 import type { StandbyHost } from "../../migration/standby/host";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { EngineJob, FromWorker, ToWorker } from "./engine-thread";
+import { TemporarySpoolFile } from "./spool-file";
 
 declare const self: Worker;
 
@@ -34,6 +35,7 @@ const host: StandbyHost = {
   view: remote("view"),
   page: remote("page"),
   version: remote("version"),
+  fitsIn: remote("fitsIn"),
   leases: remote("leases"),
   auth: remote("auth"),
   step: remote("step"),
@@ -57,14 +59,15 @@ function optionsOf({ settings, dataDirectory }: EngineJob): EngineOptions {
     ports: systemPorts,
     downloads: {
       requireSpace: (bytes) => refuseWithoutSpace(dataDirectory, bytes),
-      take(source, progress) {
+      take(source, progress, options) {
         // Only the download shows the real size, because Keelson's snapshot is larger than its database.
         const checking = (doneBytes: number, totalBytes: number): void => {
           refuseWithoutSpace(dataDirectory, totalBytes - doneBytes);
           progress(doneBytes, totalBytes);
         };
-        return takeSnapshot(source, dataDirectory, checking, 1);
+        return takeSnapshot(source, dataDirectory, checking, { ...options, downloadsMax: 1 });
       },
+      newSpoolFile: (snapshotBytes) => new TemporarySpoolFile(dataDirectory, snapshotBytes),
     },
   };
 }

@@ -68,7 +68,7 @@ export class MigrationService {
       ...(last && {
         last: { ...last, source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) },
       }),
-      ...(request.source === 0n && { settings: this.#settings() }),
+      ...(request.source === 0n && { settings: this.#settings(), generations: this.#generations() }),
     });
   }
 
@@ -90,6 +90,11 @@ export class MigrationService {
     const value = { source, authRevision, hasSourceUsers };
     // The step may have replaced the caller's user.
     await new RecordService(this.member).put(lastMigrationKind, recordName, value, ownCall);
+  }
+
+  #generations() {
+    const { all } = this.member.state.auth.generations;
+    return Array.from(all, ([user, generation]) => ({ user, generation: BigInt(generation) }));
   }
 
   #settings() {

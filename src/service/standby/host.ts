@@ -88,6 +88,11 @@ export class LeaderHost implements StandbyHost {
     return record && versionOfRecord(record);
   }
 
+  async fitsIn(after: Revision, bytesMax: number): Promise<boolean> {
+    const { history, revision } = this.#state;
+    return history.changes(after + 1, revision, Infinity, bytesMax).next > revision;
+  }
+
   async leases(): Promise<BigInt64Array> {
     const { leases } = this.#state;
     const pairs = new BigInt64Array(2 * leases.size);

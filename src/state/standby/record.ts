@@ -23,7 +23,35 @@ const AccessShape = Type.Object({
 });
 export type SourceAccess = JsonOf<typeof AccessShape>;
 
-/** The fields that the leader's engine sets directly. All times are log time. */
+/** What one member of the source has said about itself and its cluster. */
+const SourceReportShape = Type.Object({
+  atMs: Type.Number(),
+  isKeelson: Type.Boolean(),
+  /** For Keelson, the version of etcd that it is compatible with. */
+  version: Type.String(),
+  /** The leader's name, or else its id. Absent if there is no leader. */
+  leader: optional(Type.String()),
+  alarms: Type.Array(Type.String()),
+  sizeBytes: Type.Number(),
+  usedBytes: Type.Number(),
+  /** Negative if the quota is disabled, and absent if it is unknown. */
+  quotaBytes: optional(Type.Number()),
+  /** The endpoints of `--standby-of` that no member advertises, and at which none responds. */
+  unknownEndpoints: Type.Array(Type.String()),
+});
+export type SourceReport = JsonOf<typeof SourceReportShape>;
+
+/** What `migration/standby/backlog.ts` needs after a restart or an election. */
+const BacklogBasisShape = Type.Object({
+  /** The least space that the source has used since it was at the standby's revision. */
+  usedBytes: Type.Number(),
+  latest: Type.Object({ member: Type.String(), usedBytes: Type.Number(), atMs: Type.Number() }),
+  /** The number and the total size of the revisions that were received last. */
+  recent: Type.Object({ revisions: Type.Number(), bytes: Type.Number() }),
+});
+export type BacklogBasis = JsonOf<typeof BacklogBasisShape>;
+
+/** The fields that the leader's engine sets directly. All times are log time. Release 0.7.0 keeps unknown fields. */
 const findings = {
   /** The source's cluster id, in hex. Set when the first copy starts. */
   source: optional(Type.String()),
@@ -48,6 +76,8 @@ const findings = {
   /** A restore may have raised the source's revision, and a promotion must exceed what its clients have seen. */
   divergedSourceRevision: optional(Type.Number()),
   access: optional(AccessShape),
+  sourceReport: optional(SourceReportShape),
+  backlogBasis: optional(BacklogBasisShape),
 };
 const FindingsShape = Type.Object(findings);
 export type Findings = JsonOf<typeof FindingsShape>;

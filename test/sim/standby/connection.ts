@@ -45,7 +45,7 @@ function unimplemented(): never {
 }
 
 const readsAndLogins =
-  /^(authenticate|authStatus|leaseLeases|leaseTimeToLive|range|status|(role|user)(Get|List))$/;
+  /^(authenticate|authStatus|leaseLeases|leaseTimeToLive|memberList|moveIn|range|status|(role|user)(Get|List))$/;
 
 /** The connection of one session of the engine. It fails the run if the source receives anything but reads and logins. */
 export class EngineConnection extends SourceConnection {
@@ -61,7 +61,14 @@ export class EngineConnection extends SourceConnection {
       claim(readsAndLogins.test(name), `standby: the source receives ${name}`);
       return handlers[name];
     };
-    return super.serve(endpoint, (handlers) => work(new Proxy(handlers, { get })));
+    const others: Handlers = {
+      memberList: () => ({}),
+      moveIn({ source, standby }) {
+        claim(source === 0n && standby === undefined, "standby: the source receives a step of a migration");
+        return unimplemented();
+      },
+    };
+    return super.serve(endpoint, (handlers) => work(new Proxy({ ...handlers, ...others }, { get })));
   }
 
   override watch(request: WatchRequest) {

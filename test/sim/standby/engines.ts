@@ -89,12 +89,20 @@ export class Engines {
       ports: { clock, connect: (given) => new SimulatedClient(given, process, new EngineConnection(source)) },
       downloads: {
         requireSpace() {},
-        async take(client) {
+        newSpoolFile() {
+          const records: Uint8Array[] = [];
+          return {
+            append: (one) => void records.push(one),
+            next: () => records.shift(),
+            [Symbol.dispose]() {},
+          };
+        },
+        async take(client, _progress, { signal }) {
           const { resets } = source;
           await client.revision();
           downloading();
           const snapshot = source.current.snapshot();
-          await sleep(clock, rng.below(500), client.signal);
+          await sleep(clock, rng.below(500), signal);
           if (source.resets !== resets) throw connectionLost();
           return snapshot;
         },

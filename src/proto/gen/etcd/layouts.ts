@@ -183,7 +183,7 @@ export const messageLayouts: Readonly<Record<string, string>> = {
   "keelson.MoveInRequest":
     "1 source source uint64,2 step step uint64,3 data data bytes,4 part part uint32,5 has_more hasMore bool,6 reset_from_revision resetFromRevision int64,7 standby standby keelson.StandbyRequest",
   "keelson.MoveInResponse":
-    "1 source source uint64,2 step step uint64,3 revision revision int64,4 keeps_generations keepsGenerations bool,5 can_reset canReset bool,6 settings settings keelson.MoveInResponse.Settings,7 last last keelson.MoveInResponse.Last,8 standby standby string",
+    "1 source source uint64,2 step step uint64,3 revision revision int64,4 keeps_generations keepsGenerations bool,5 can_reset canReset bool,6 settings settings keelson.MoveInResponse.Settings,7 last last keelson.MoveInResponse.Last,8 standby standby string,9 generations generations keelson.MoveBatch.Generation repeated",
   "etcdserverpb.ResponseHeader":
     "1 cluster_id clusterId uint64,2 member_id memberId uint64,3 revision revision int64,4 raft_term raftTerm uint64",
   "mvccpb.KeyValue":
@@ -211,5 +211,6 @@ export const messageLayouts: Readonly<Record<string, string>> = {
     "1 quotas quotas uint32,2 protected_prefixes protectedPrefixes uint32,3 issuers issuers uint32,4 moments moments uint32,5 rollbacks rollbacks uint32,6 backup_destinations backupDestinations uint32,7 has_label hasLabel bool,8 has_setup_file hasSetupFile bool,9 prefix_quotas prefixQuotas keelson.MoveInResponse.PrefixQuota repeated",
   "keelson.MoveInResponse.Last":
     "1 source source uint64,2 auth_revision authRevision uint64,3 has_source_users hasSourceUsers bool",
+  "keelson.MoveBatch.Generation": "1 user user string,2 generation generation uint64",
   "keelson.MoveInResponse.PrefixQuota": "1 prefix prefix bytes,2 unit unit string,3 max max uint64",
 };
