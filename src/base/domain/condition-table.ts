@@ -135,6 +135,13 @@ export const conditionTable = {
     levels: { lagWarningSeconds: 30, comparisonWarningHours: 48 },
     alerts: ["StandbyNotFollowing"],
   },
+  /** Warning: a standby's source has an alarm, no leader or a nearly full quota, or `--standby-of` lists former members. */
+  "standby-source": {
+    title: "Standby's source",
+    page: ["Open the standby guide", "/ui/help/standby#monitor-a-standby"],
+    remedy: "Check the source.",
+    levels: { quotaWarningShare: 0.8, reportAgeSecondsMax: 60 },
+  },
   /** The file of `--apply-file` is not applied. Warning: another version is in effect, it lists removed access, or a password differs. */
   "setup-file": {
     title: "Setup file",

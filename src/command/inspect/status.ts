@@ -1,5 +1,6 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import { sizeText, versionText } from "../../service/standby/source-text";
 import { formatTime } from "../../base/text/time";
 import type { MemberDetailsJson } from "../../rest/operations/member";
 import type { OverviewJson } from "../../rest/operations/overview";
@@ -171,6 +172,17 @@ function managedText({ size, paused, shrinking }: NonNullable<OverviewJson["mana
   return `intended size ${size}${shrinking ? ", scaling down" : ""}${paused ? ", paused" : ""}`;
 }
 
+/** Empty unless the cluster is a standby that has reached its source. */
+function sourceTexts({ standby }: OverviewJson): string[] {
+  const source = standby?.source;
+  if (source === undefined) return [];
+  const { leader, alarms, checkedAt } = source;
+  return [
+    `${versionText(source)}, ${leader === undefined ? "no leader" : `leader ${leader}`}, ${sizeText(source)}`,
+    `${alarms.length === 0 ? "no alarms" : `alarms: ${alarms.join(", ")}`}; checked at ${formatTime(Date.parse(checkedAt))}`,
+  ];
+}
+
 /** Empty unless the cluster is a standby. */
 function standbyTexts({ standby }: OverviewJson): string[] {
   if (standby === undefined) return [];
@@ -219,6 +231,7 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
     ...(label === undefined ? [] : fact("Cluster", safe(`${label.name} (${overview.clusterId})`))),
     ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
     ...standbyTexts(overview).flatMap((text, at) => fact(at === 0 ? "Standby" : "", safe(text))),
+    ...sourceTexts(overview).flatMap((text, at) => fact(at === 0 ? "Source" : "", safe(text))),
     ...(managed === undefined ? [] : fact("Managed", managedText(managed))),
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
     ...fact("Backup", safe(backup ?? "none found")),

@@ -1,5 +1,7 @@
 /** @jsxImportSource #console */
-/** The panel on Overview that shows how old a standby's data is. */
+/** The panel on Overview that shows how old a standby's data is, and the state of its source. */
+import type { SourceFacts } from "../../service/standby/source-report";
+import { sizeText, versionText } from "../../service/standby/source-text";
 import type { StandbyStatus } from "../../service/standby/status";
 import { spanOf } from "../../base/text/format";
 import { Section } from "../components/boxes";
@@ -15,8 +17,28 @@ const states = {
   stopped: ["bad", "Stopped"],
 } as const;
 
+function SourceDetails({ of, nowMs }: { readonly of: SourceFacts; readonly nowMs: number }): Html {
+  return (
+    <>
+      <Fact label="Source">{versionText(of)}</Fact>
+      <Fact label="Source's leader">{of.leader ?? <State tone="warn">None</State>}</Fact>
+      <Fact label="Source's database">{sizeText(of)}</Fact>
+      <Fact label="Source's alarms">
+        {of.alarms.length === 0 ? (
+          <span class="muted">none</span>
+        ) : (
+          <State tone="warn">{of.alarms.join(", ")}</State>
+        )}
+      </Fact>
+      <Fact label="Source checked">
+        <Time atMs={Date.parse(of.checkedAt)} nowMs={nowMs} />
+      </Fact>
+    </>
+  );
+}
+
 export function StandbyPanel({ of, nowMs }: { readonly of: StandbyStatus; readonly nowMs: number }): Html {
-  const { state, completeUntil, lagMs, comparedAt, sourceClusterId } = of;
+  const { state, completeUntil, lagMs, comparedAt, sourceClusterId, source } = of;
   const [tone, label] = states[state];
   return (
     <Section title="Standby">
@@ -44,6 +66,7 @@ export function StandbyPanel({ of, nowMs }: { readonly of: StandbyStatus; readon
             <Time atMs={Date.parse(comparedAt)} nowMs={nowMs} />
           )}
         </Fact>
+        {source && <SourceDetails of={source} nowMs={nowMs} />}
       </Facts>
       <p class="muted">
         This cluster is a read-only copy of{" "}

@@ -203,6 +203,21 @@ const OverviewShape = named("Overview", {
         "Upper bound for the age of completeUntil, the time up to which this member has all of the source's writes.",
       ),
       comparedAt: Type.Optional(Time),
+      source: Type.Optional(
+        named("OverviewStandbySource", {
+          checkedAt: Time,
+          software: oneOf(["etcd", "keelson"] as const),
+          version: field.text("For Keelson, the version of etcd that it is compatible with."),
+          leader: field.optionalText(
+            "The leader's name, or else its ID. Absent if the source has no leader.",
+          ),
+          alarms: Texts,
+          databaseBytes: Type.Integer(),
+          databaseBytesInUse: Type.Integer(),
+          quotaBytes: field.optionalInteger("0 if the quota is disabled. Absent if it is unknown."),
+          unknownEndpoints: Texts,
+        }),
+      ),
     }),
   ),
   backupSchedule: orNull(

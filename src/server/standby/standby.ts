@@ -5,10 +5,12 @@ import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
 import type { Member } from "../../member/member";
 import type { StoredSnapshots } from "../../service/snapshots/stored-snapshots";
+import { sourceCondition } from "../../service/standby/source-report";
 import { standbyCondition, standbyStatusOf } from "../../service/standby/status";
 import { StandbySupervisor } from "../../service/standby/supervisor";
 import { runInWorker } from "./engine-thread";
 import { requireProtectedPeers, StandbyGuard } from "./guard";
+import { warnOfLockout } from "./lockout";
 
 export function createStandby(
   member: Member,
@@ -41,5 +43,11 @@ export function createStandby(
       nowMs: member.logTimeMs(),
     }),
   );
+  member.conditions.add(() => {
+    const { active } = member.state.standby;
+    const isReporting = active !== undefined && member.view.isLeader;
+    return isReporting ? sourceCondition(active.sourceReport, member.logTimeMs()) : undefined;
+  });
+  warnOfLockout(member, options, log);
   return { supervisor, guard, storeSnapshot };
 }

@@ -8,6 +8,7 @@ import { toleranceMs } from "../../member/log-clock";
 import type { MemberWith } from "../../member/member";
 import type { Activity } from "../../migration/standby/host";
 import { hasOutdatedPasswords, type StandbyRecord } from "../../state/standby/record";
+import { type SourceFacts, sourceFactsOf } from "./source-report";
 
 const { lagWarningSeconds, comparisonWarningHours } = conditionTable.standby.levels;
 
@@ -22,6 +23,8 @@ export interface StandbyStatus {
   /** An upper bound for the age of `completeUntil`. Absent if the clock has been set back since. */
   readonly lagMs?: number;
   readonly comparedAt?: string;
+  /** Absent until the source has responded. */
+  readonly source?: SourceFacts;
 }
 
 export interface StatusMember extends Pick<MemberWith<"state" | "time">, "state" | "logTimeMs"> {
@@ -34,7 +37,7 @@ const iso = (atMs: number): string => new Date(atMs).toISOString();
 export function standbyStatusOf(member: StatusMember): StandbyStatus | undefined {
   const { active: record, lacksCopy } = member.state.standby;
   if (record === undefined) return undefined;
-  const { source, confirmed, compared } = record;
+  const { source, confirmed, compared, sourceReport } = record;
   // The time of the confirmation is from the leader's clock.
   const nowMs = member.logTimeMs() + (member.view.isLeader ? 0 : toleranceMs);
   const lagMs = confirmed && confirmed.untilMs <= nowMs ? Math.ceil(nowMs - confirmed.untilMs) : undefined;
@@ -44,6 +47,7 @@ export function standbyStatusOf(member: StatusMember): StandbyStatus | undefined
     ...(confirmed && { completeUntil: iso(confirmed.untilMs) }),
     ...(lagMs !== undefined && { lagMs }),
     ...(compared && { comparedAt: iso(compared.atMs) }),
+    ...(sourceReport && { source: sourceFactsOf(sourceReport) }),
   };
 }
 
