@@ -22,7 +22,7 @@ import type { RestorePlan } from "./restore-plan";
 import { explainingSpace } from "./restore-space";
 import type { Store } from "../destination/store";
 import { requireSourceState } from "./standby";
-import { suspendsPasswords } from "../state/standby/outdated-passwords";
+import { mayHaveOldPasswords } from "../state/standby/outdated-passwords";
 
 export interface Reached {
   readonly revision: number;
@@ -96,7 +96,7 @@ export function buildDatabase(
     );
     using database = openStateDatabase(path, store.localKeys);
     const reached = plan.segments.length === 0 ? { ...backup, sha256 } : await replay(database, repeats);
-    if (suspendsPasswords(readStandby(database))) plan.onOutdatedPasswords?.();
+    if (mayHaveOldPasswords(readStandby(database))) plan.onOutdatedPasswords?.();
     return reached;
   };
   return explainingSpace(store, plan, dirname(path), async () => {

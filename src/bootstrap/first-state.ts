@@ -16,7 +16,7 @@ import {
 import { dirname, join, resolve } from "node:path";
 import type { DataKeys } from "../base/crypto/data-keys";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
-import { Generation } from "../state/database/generation";
+import { Generation, readStandby } from "../state/database/generation";
 import { Journal } from "../state/database/position";
 import type { Lineage } from "../state/lineage";
 import { rebaseState } from "../state/restore/rebase";
@@ -30,7 +30,7 @@ import { LogFullError } from "../storage/wal/errors";
 import { createLog } from "../storage/wal/open-log";
 import { type Founding, foundingTerm } from "../member/membership/bootstrap";
 import { databasePathOf, unfinishedName } from "../member/snapshots/generations";
-import { warningOf } from "../state/standby/outdated-passwords";
+import { missesPasswordChanges, warningOf } from "../state/standby/outdated-passwords";
 
 /**
  * The highest revision that a restored cluster may start at. JavaScript integers are exact only up to 2^53, so this
@@ -181,10 +181,14 @@ function rebaseOpen(
 /** Makes the database at `path` the first state of the new cluster. */
 export function rebase(path: string, first: FirstState, keys?: DataKeys): Contents {
   using database = openStateDatabase(path, keys);
+  const isOfEtcd34 = missesPasswordChanges(readStandby(database));
   rebaseOpen(database, first);
   // Checks all rows and checksums, as a starting member does.
   const state = StateMachine.open(database);
-  const contents = { ...contentsOf(state), ...warningOf(state.standby.record?.outdatedPasswords) };
+  const contents = {
+    ...contentsOf(state),
+    ...warningOf(isOfEtcd34 || state.standby.record?.outdatedPasswords),
+  };
   state.close();
   database.run("PRAGMA wal_checkpoint(TRUNCATE)");
   return contents;

@@ -25,6 +25,8 @@ type Topic =
 export type Report = { readonly [Name in Topic]?: string | undefined };
 type Side = Awaited<ReturnType<typeof inspect>>;
 
+const etcdQuotaBytesDefault = 2 * 1024 ** 3;
+
 async function inspect(store: Store) {
   const { users } = await store.call("userList", {});
   const { roles } = await store.call("roleList", {});
@@ -98,10 +100,23 @@ function notCopied({ keelson, status }: Side): string {
 /** etcd does not compress its data, and reports its quota only from version 3.6 on. */
 function space(from: Side, { status, keelson }: Side, keyBytes: number): string | undefined {
   const usedBytes = Math.max(Number(from.status.dbSizeInUse), keelson ? 0 : keyBytes);
-  const quotaBytes = Number(status.dbSizeQuota) || (keelson ? 0 : 2 * 1024 ** 3);
+  const quotaBytes = Number(status.dbSizeQuota) || (keelson ? 0 : etcdQuotaBytesDefault);
   if (quotaBytes <= 0 || usedBytes <= quotaBytes) return undefined;
   const [used, quota] = [usedBytes, quotaBytes].map((bytes) => written(bytesOf(bytes)));
   return `the source uses ${used}, which may not fit into the target's --quota-backend-bytes of ${quota}${status.dbSizeQuota ? "" : " by default"}`;
+}
+
+/** The checks already download a snapshot, so this must be shown before them. Keelson needs no such warning. */
+export async function sourceSpaceWarning(source: Store): Promise<string | undefined> {
+  const { dbSizeInUse, dbSizeQuota } = await source.call("status", {});
+  const quotaBytes = (await source.quotaBytes(Number(dbSizeQuota))) ?? -1;
+  const isHalfFull = quotaBytes > 0 && Number(dbSizeInUse) >= quotaBytes / 2;
+  if (!isHalfFull || (await source.callIfKnown("moveIn", {})) !== undefined) return undefined;
+  const [used, quota] = [Number(dbSizeInUse), quotaBytes].map((bytes) => written(bytesOf(bytes)));
+  return (
+    `the source uses ${used} of its quota of ${quota}. etcd cannot reuse space while this command downloads a snapshot, so a slow download ` +
+    "can raise NOSPACE. Run the command near the source, or raise its --quota-backend-bytes, and do not defragment it meanwhile"
+  );
 }
 
 function weakFreeze({ status, hasAuth }: Side): string {

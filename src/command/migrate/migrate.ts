@@ -8,8 +8,10 @@ import type { Revision } from "../../base/ids";
 import { checkMigration } from "../../migration/checks";
 import { chooseTarget } from "../../migration/choose-target";
 import { releaseTarget } from "../../migration/release";
+import { sourceSpaceWarning } from "../../migration/report";
 import { LiveMigration } from "../../migration/live-migration";
 import { hasSameAuth, takeSnapshot } from "../../migration/source";
+import { copiedPasswordsText } from "../../migration/standby/cut-over";
 import { Store } from "../../migration/store";
 import type { Display, SourceSnapshot } from "../../migration/target";
 import { droppedRevocationsWarning } from "../../state/auth/restored-access";
@@ -293,6 +295,8 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     save: flags.resetTarget === true ? save : undefined,
     display,
   });
+  const spaceWarning = await sourceSpaceWarning(source);
+  if (spaceWarning !== undefined) say(`warning: ${spaceWarning}`);
   const freezesSource = flags.freezeSource === true;
   const workDirectory = flags.workDir ?? tmpdir();
   const snapshotOf = (of: Store) =>
@@ -348,8 +352,18 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   const { sourceFrozen, ...result } = await migration.run();
   // This stops renewing the leases of an etcd target.
   opened.dispose();
+  // The last step before the promotion copies the passwords, unless they are certainly unchanged.
+  const passwordsAtMs = choice.isStandby && result.users > 0 ? Date.now() : undefined;
+  if (passwordsAtMs) say(`${copiedPasswordsText(passwordsAtMs)}, so they are current`);
   say("migration complete: the hashes match. Point the clients at the target");
-  printFacts(flags, { ...result, hash: await migration.finalHash(), sourceFrozen, savedTarget });
+  const passwordsCopiedAt = passwordsAtMs && new Date(passwordsAtMs).toISOString();
+  printFacts(flags, {
+    ...result,
+    hash: await migration.finalHash(),
+    sourceFrozen,
+    savedTarget,
+    passwordsCopiedAt,
+  });
 }
 
 async function release(call: MigrateCall): Promise<void> {
@@ -363,7 +377,7 @@ async function release(call: MigrateCall): Promise<void> {
   printFacts(flags, { ...released });
   if (!("snapshot" in released))
     return say(
-      "the target now accepts writes. It was not compared with the source, and later writes to the source are missing",
+      "the target now accepts writes. It was not compared with the source, and later writes to the source, and later changes of its users and passwords, are missing",
     );
   // A disk that had no space for the snapshot may have none for writes either.
   const outcome =

@@ -2,18 +2,13 @@
 import type { Revision } from "../../base/ids";
 import { formatTime } from "../../base/text/time";
 import { type MoveInResponse, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
-import {
-  hasOutdatedPasswords,
-  standbyKind,
-  type StandbyRecord,
-  standbySourceId,
-} from "../../state/standby/record";
+import { standbyKind, type StandbyRecord, standbySourceId } from "../../state/standby/record";
 import type { BatchLimits } from "../importer";
 import { KeelsonTarget } from "../keelson-target";
 import { sleep, timeout } from "../ports";
 import { hashTimeoutMs, type Store } from "../store";
 import type { Display, StandbyControl } from "../target";
-import { outdatedPasswordsWarning } from "../../state/standby/outdated-passwords";
+import { mayHaveOldPasswords, outdatedPasswordsWarning } from "../../state/standby/outdated-passwords";
 
 const renewalIntervalMs = 5_000;
 const resumeTimeoutMs = 2_000;
@@ -87,12 +82,15 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
   async release(): Promise<Promotion> {
     const { store, display } = this;
     try {
-      const { confirmed, access } = await this.takeOver();
+      const record = await this.takeOver();
+      const { confirmed, access } = record;
+      const passwords = access?.hasUsers === true ? access.passwords : undefined;
       const keys = await store.count();
       display.say(
-        `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source, and later changes of users, are missing`,
+        `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source are missing`,
       );
-      if (hasOutdatedPasswords(access)) display.say(`warning: ${outdatedPasswordsWarning}`);
+      if (access?.hasUsers === true) display.say(copiedUsersText(passwords?.atMs));
+      if (mayHaveOldPasswords(record)) display.say(`warning: ${outdatedPasswordsWarning}`);
       display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
       const standby = { action: Action.RELEASE, run: this.run };
@@ -107,6 +105,7 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
         keys,
         sourceRevision: this.revision,
         completeUntil: new Date(confirmed!.untilMs).toISOString(),
+        ...(passwords && { passwordsCopiedAt: new Date(passwords.atMs).toISOString() }),
         snapshot,
       };
     } catch (error) {
@@ -120,12 +119,26 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
   }
 }
 
+export function copiedPasswordsText(atMs: number): string {
+  return `the passwords were last copied from the source at ${formatTime(atMs)}`;
+}
+
+function copiedUsersText(passwordsAtMs: number | undefined): string {
+  const passwords =
+    passwordsAtMs === undefined
+      ? "it is not known when the passwords were last copied from the source"
+      : copiedPasswordsText(passwordsAtMs);
+  return `${passwords}. Later changes of passwords are missing, and so may be changes of users and roles from the last minute in which the source was reachable`;
+}
+
 export interface Promotion {
   readonly revision: Revision;
   readonly keys: number;
   /** The last revision that came from the source. */
   readonly sourceRevision: Revision;
   readonly completeUntil: string;
+  /** Absent if the source has no users. */
+  readonly passwordsCopiedAt?: string;
   /** Undefined if there was no disk space for it. */
   readonly snapshot: string | undefined;
 }

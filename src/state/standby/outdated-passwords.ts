@@ -11,6 +11,15 @@ export function suspendsPasswords(record: StandbyRecord | undefined): boolean {
   return record?.role === "standby" && hasOutdatedPasswords(record.access);
 }
 
+/** etcd 3.4 does not report a changed password, so its standby cannot know whether the copied ones are current. */
+export function missesPasswordChanges(record: StandbyRecord | undefined): boolean {
+  return record?.role === "standby" && record.access?.hasUsers === true && record.access.revision === 0;
+}
+
+export function mayHaveOldPasswords(record: StandbyRecord | undefined): boolean {
+  return suspendsPasswords(record) || missesPasswordChanges(record);
+}
+
 /** For spreading into the facts about a snapshot or a restore. */
 export function warningOf(isOutdated: boolean | undefined): { readonly warning?: string } {
   return isOutdated === true ? { warning: outdatedPasswordsWarning } : {};

@@ -18,7 +18,7 @@ import { encodeInt64 } from "../../proto/wire";
 import { Journal } from "../../state/database/position";
 import type { StoredHashes } from "../../state/database/stored-hashes";
 import { refuse } from "../../base/errors";
-import { suspendsPasswords } from "../../state/standby/outdated-passwords";
+import { mayHaveOldPasswords } from "../../state/standby/outdated-passwords";
 import { lacksCopy, standbyKind } from "../../state/standby/record";
 import { storedKinds } from "../../state/stored-kinds";
 import { bucketOf, type BucketSource, type Entry, type FilePart, planBoltFile } from "./bolt-writer";
@@ -89,7 +89,7 @@ export function planExport(
       facts: {
         ...facts,
         ...(hasOwnAuth && { hasOwnAuth }),
-        ...(suspendsPasswords(standby) && { hasOutdatedPasswords: true }),
+        ...(mayHaveOldPasswords(standby) && { hasOutdatedPasswords: true }),
         versions: sums.reduce((left, table) => left - table[0], rows.count),
       },
       isStandby,

@@ -6,7 +6,7 @@ import { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
 import { type RestoredAccess, restoredAccess } from "../../state/auth/restored-access";
 import { readAuth, readStandby } from "../../state/database/generation";
-import { outdatedPasswordsWarning, suspendsPasswords } from "../../state/standby/outdated-passwords";
+import { outdatedPasswordsWarning, mayHaveOldPasswords } from "../../state/standby/outdated-passwords";
 import { Journal } from "../../state/database/position";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { keysOf, neededKeysOf, withKeys } from "../../state/database/sealer";
@@ -160,7 +160,7 @@ function compareAccess(path: string): RestoredAccess {
   using running = withKeys(connect(path, "write"), keysOf(snapshot!));
   running.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
   const access = restoredAccess(running.transaction(readAuth)(running), readAuth(snapshot!));
-  if (!suspendsPasswords(readStandby(snapshot!))) return access;
+  if (!mayHaveOldPasswords(readStandby(snapshot!))) return access;
   return { ...access, granted: [...access.granted, `Passwords: ${outdatedPasswordsWarning}`] };
 }
 
