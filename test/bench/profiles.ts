@@ -13,12 +13,13 @@ import { repairScenario } from "./repair-scenario";
 import { basicScenarios } from "./scenarios";
 import { snapshotScenarios } from "./snapshot-scenarios";
 import type { Scenario } from "./scenario";
+import { standbyCostScenario } from "./standby-cost-scenario";
 import { standbyScenario } from "./standby-scenario";
 
 export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
   soak: [soakScenario],
-  standby: [standbyScenario],
+  standby: [standbyScenario, standbyCostScenario],
   "small-values": basicScenarios,
   operations: [...accessScenarios, ctlListScenario, ...snapshotScenarios, migrationScenario, repairScenario],
   "large-objects": largeObjectScenarios,

@@ -189,6 +189,7 @@ export class Network {
     to: string,
     targetPort: () => number,
     from?: string | ((firstBytes: Buffer) => string | undefined),
+    port = 0,
   ): Promise<number> {
     const listener = createServer({ allowHalfOpen: true }, (near) => {
       near.on("error", () => {});
@@ -208,7 +209,7 @@ export class Network {
     this.#listeners.add(listener);
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     listener.once("error", reject);
-    listener.listen(0, "127.0.0.1", resolve);
+    listener.listen(port, "127.0.0.1", resolve);
     await promise;
     return (listener.address() as AddressInfo).port;
   }

@@ -165,6 +165,10 @@ export const runtimePaths: readonly string[] = [
 export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/compiler/",
+  // These mostly wait, for a slow link or for the pace of snapshots.
+  "test/compat/standby/slow-link",
+  "test/compat/standby/downloads",
+  "test/compat/standby/backlog",
   "test/deploy/chart/scenario",
   "test/deploy/journey/",
   "test/deploy/machines/",

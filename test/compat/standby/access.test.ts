@@ -1,6 +1,6 @@
 /** Who can read a standby. */
 import { expect, test } from "bun:test";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { isolatedTest } from "../../deploy/containers/isolation";
 import { untilCondition } from "../../tools/conditions";
@@ -10,20 +10,23 @@ import { keelsonCommand, scratchDir, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
 import { atOnce, bytes, enableAuth, put, quickEtcd, Stage } from "../migration/support";
-import { contentsOf, keelson, outcomeOf, patienceMs, startStandby, untilCaughtUp } from "./support";
+import {
+  contentsOf,
+  fileWith,
+  keelson,
+  outcomeOf,
+  patienceMs,
+  root,
+  rootHeaders as headers,
+  startStandby,
+  untilCaughtUp,
+} from "./support";
 import { startEtcdFrom } from "../../tools/etcd-restore";
 import { newSecureCluster, quickFlags } from "../../tools/secure-cluster";
 import { outdatedPasswordsWarning } from "../../../src/state/standby/outdated-passwords";
 import { EtcdDatabase } from "../../../src/storage/etcd-files/database";
 
 await ensureEtcd();
-const root = { name: "root", password: "secret" };
-
-function fileWith(text: string): string {
-  const path = join(scratchDir("standby"), "file.yaml");
-  writeFileSync(path, text, { mode: 0o600 });
-  return path;
-}
 
 /** The backup has no archived log, so nothing is replayed. */
 async function expectBackupsToWarn(stage: Stage, url: string): Promise<void> {
@@ -67,7 +70,6 @@ test.each(etcdReleases)(
         () => Bun.sleep(500).then(async () => (await readAs(name, password)).includes(text)),
         patienceMs,
       );
-    const headers = { authorization: `Basic ${btoa("root:secret")}` };
     await untilCaughtUp(standby);
     expect(await readAs("ann")).toBe("accepted");
     expect(await readAs("local")).toContain("authentication failed");
@@ -89,11 +91,11 @@ test.each(etcdReleases)(
 
     // The next snapshot has to wait. etcd 3.4 does not reveal this change at all.
     await source.call("userChangePassword", { name: "ann", password: "newest" });
-    if (release !== "3.4") {
-      await becomes("password logins are suspended", "ann", "new");
-      await expectBackupsToWarn(stage, standby.url);
-    }
-    await stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce).result();
+    if (release !== "3.4") await becomes("password logins are suspended", "ann", "new");
+    await expectBackupsToWarn(stage, standby.url);
+    const cutOver = stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce);
+    expect(await cutOver.result()).toHaveProperty("passwordsCopiedAt");
+    await cutOver.says("the passwords were last copied from the source at");
     expect(await readAs("ann", "newest")).toBe("accepted");
     await untilCondition(standby.url, "setup-file", "lists access that was removed", headers);
     expect((await copy.call("userList", {})).users).not.toContain("local");

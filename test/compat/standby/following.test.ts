@@ -1,7 +1,7 @@
 /** A standby of a real etcd, behind a proxy that records its requests. */
 import { expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
 import { inParallel, watchRequest } from "../../../src/migration/store";
@@ -16,18 +16,20 @@ import {
   compactAll,
   contentsOf,
   expectInSync,
+  fileWith,
   keelson,
   outcomeOf,
   overviewOf,
   patienceMs,
   putMany,
+  root,
   startStandby,
   untilCaughtUp,
 } from "./support";
 
-const root = { name: "root", password: "secret" };
+/** MoveIn is an empty query, which tells Keelson from etcd. */
 const reads =
-  "AuthStatus Authenticate LeaseLeases LeaseTimeToLive Range RoleGet RoleList Snapshot Status UserGet UserList Watch";
+  "AuthStatus Authenticate LeaseLeases LeaseTimeToLive MemberList MoveIn Range RoleGet RoleList Snapshot Status UserGet UserList Watch";
 
 test.each(etcdReleases)(
   "a standby follows through outages and gaps, and the source receives only reads and logins: etcd %s",
@@ -41,8 +43,7 @@ test.each(etcdReleases)(
     await compactAll(source);
     await enableAuth(source, root.password);
     const proxy = stage.use(await RecordingProxy.start(etcd.url));
-    const passwordFile = join(scratchDir("standby"), "password");
-    writeFileSync(passwordFile, `${root.password}\n`);
+    const passwordFile = fileWith(`${root.password}\n`);
     const login = ["--standby-user=root", `--standby-password-file=${passwordFile}`];
     let standby = await startStandby(stage, proxy.url, login);
     const copy = stage.client(standby.url, root);

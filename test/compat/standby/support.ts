@@ -1,11 +1,13 @@
 /** What the tests of standby clusters share. */
 import { expect } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { allKeys } from "../../../src/migration/store";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
-import { keelsonCommand, type Server, startKeelson } from "../../tools/server";
+import { keelsonCommand, scratchDir, type Server, startKeelson } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
-import { put, type Stage } from "../migration/support";
+import { bytes, put, type Stage } from "../migration/support";
 
 /** A second snapshot of the source is allowed 15 s after the first. */
 export const patienceMs = 60_000;
@@ -26,6 +28,33 @@ export function startStandby(
   );
 }
 
+export function fileWith(text: string): string {
+  const path = join(scratchDir("standby"), "file.yaml");
+  writeFileSync(path, text, { mode: 0o600 });
+  return path;
+}
+
+export const root = { name: "root", password: "secret" };
+export const rootHeaders = { authorization: `Basic ${btoa(`${root.name}:${root.password}`)}` };
+
+export function rootFlags(): string[] {
+  return [`--standby-user=${root.name}`, `--standby-password-file=${fileWith(root.password)}`];
+}
+
+/** Adds a user who may read "key", with the password "old". */
+export async function addReader(client: GrpcClient, name: string): Promise<void> {
+  await client.call("roleAdd", { name });
+  await client.call("roleGrantPermission", { name, perm: { key: bytes("key") } });
+  await client.call("userAdd", { name, password: "old" });
+  await client.call("userGrantRole", { user: name, role: name });
+}
+
+/** The manual promises that this takes less than a minute. */
+export function untilWithdrawn(copy: GrpcClient, name: string): Promise<void> {
+  const isGone = async () => !(await copy.call("userList", {})).users.includes(name);
+  return untilAnswered(`${name} is deleted`, () => Bun.sleep(200).then(isGone), 60_000);
+}
+
 export function keelson(stage: Stage, ...words: string[]) {
   return stage.start([...keelsonCommand(), ...words]);
 }
@@ -35,14 +64,14 @@ export async function overviewOf({ url }: Server): Promise<OverviewJson> {
 }
 
 /** Waits until the standby claims to have every write from before this call. The metric needs no login. */
-export function untilCaughtUp({ url }: Pick<Server, "url">): Promise<void> {
+export function untilCaughtUp({ url }: Pick<Server, "url">, timeoutMs = patienceMs): Promise<void> {
   const nowMs = Date.now();
   const hasCaughtUp = async () => {
     await Bun.sleep(100);
     const metrics = await (await fetch(`${url}/metrics`)).text();
     return 1_000 * Number(/^keelson_standby_complete_timestamp_seconds (.*)/m.exec(metrics)?.[1]) > nowMs;
   };
-  return untilAnswered("the standby has caught up", hasCaughtUp, patienceMs);
+  return untilAnswered("the standby has caught up", hasCaughtUp, timeoutMs);
 }
 
 export async function contentsOf(client: GrpcClient) {

@@ -1,4 +1,5 @@
 /** The etcd that a standby follows. It has TLS, users, short-lived tokens and a client that keeps writing. */
+import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { DescMessage, DescMethodUnary, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
@@ -11,6 +12,7 @@ import { GrpcClient, type Identity } from "../../../tools/grpc-client";
 import { runToEnd } from "../../../tools/install";
 import { Server } from "../../../tools/server";
 import { Auditor } from "../../auditor";
+import { Network } from "../../network";
 import { utf8 } from "../../workloads";
 import { markedValue } from "../draw";
 import type { Journal } from "../journal";
@@ -21,6 +23,8 @@ import type { History } from "./observer";
 export class FollowedEtcd implements History {
   readonly auditor = new Auditor();
   readonly url: string;
+  /** The standby connects through a forwarder, which listens only while etcd runs. */
+  readonly linkUrl: string;
   server: Server | undefined;
   /** Replaces the pinned etcd at the next start. */
   executable: string | undefined;
@@ -29,6 +33,8 @@ export class FollowedEtcd implements History {
   /** The password of the user standby. */
   password = newSecret();
   readonly #root: { tls?: NonNullable<Identity["tls"]> } = {};
+  #network: Network | undefined;
+  #isLinkSlow = false;
   #ca!: TestCa;
   #client: GrpcClient | undefined;
   #writer: Promise<void> | undefined;
@@ -37,10 +43,11 @@ export class FollowedEtcd implements History {
   constructor(
     private readonly journal: Journal,
     private readonly directory: string,
-    private readonly ports: { readonly client: number; readonly peer: number },
+    private readonly ports: { readonly client: number; readonly peer: number; readonly link: number },
     private readonly rng: SeededRng,
   ) {
     this.url = `https://127.0.0.1:${ports.client}`;
+    this.linkUrl = `https://127.0.0.1:${ports.link}`;
     writeFileSync(this.#file("jwt.key"), newSecret());
     this.replaceCa();
     this.renewStandbyFiles();
@@ -72,7 +79,7 @@ export class FollowedEtcd implements History {
   standbyFlags(usesPassword: boolean): string[] {
     const pair = this.#file(usesPassword ? "nobody" : "standby");
     return [
-      `--standby-of=${this.url}`,
+      `--standby-of=${this.linkUrl}`,
       `--standby-cacert=${this.#file("standby-ca.crt")}`,
       `--standby-cert=${pair}.crt`,
       `--standby-key=${pair}.key`,
@@ -125,11 +132,21 @@ export class FollowedEtcd implements History {
       {},
     );
     await this.journal.until("etcd serves", () => this.revision());
+    this.#network = new Network();
+    await this.#network.forward("etcd", () => this.ports.client, "standby", this.ports.link);
+    if (this.#isLinkSlow) this.slowLink();
+  }
+
+  /** Limits the link to 4 Mbit/s and adds 40 ms to each round trip, for the rest of the seed. */
+  slowLink(): void {
+    this.#isLinkSlow = true;
+    this.#network!.slow("etcd", "standby", 40, 500_000);
   }
 
   async stop(how: "stop" | "kill" = "kill"): Promise<void> {
     this.journal.note(`${how} etcd`);
     await this.server?.[how]();
+    this.#network?.close();
   }
 
   /** One attempt, as root unless there is a `token`. */
@@ -166,6 +183,15 @@ export class FollowedEtcd implements History {
       const { header } = await (kind < 17
         ? this.call(KV.method.put, { key: utf8(name), value: utf8(markedValue(newName("value"))), lease })
         : this.call(KV.method.deleteRange, { key: utf8(name), rangeEnd: utf8(`${name}3`) }));
+      this.acknowledged = Math.max(this.acknowledged, Number(header!.revision));
+    }
+  }
+
+  /** Overwrites one key with values that do not compress much, and leaves the last one. */
+  async writeLarge(times: number, valueBytes: number): Promise<void> {
+    for (let left = times; left > 0; left--) {
+      const value = utf8(randomBytes(valueBytes).toString("base64").slice(0, valueBytes));
+      const { header } = await this.call(KV.method.put, { key: utf8("large"), value });
       this.acknowledged = Math.max(this.acknowledged, Number(header!.revision));
     }
   }

@@ -40,7 +40,7 @@ export const events = {
 
   async "suspend etcd"(scene) {
     scene.etcd.server!.signal("SIGSTOP");
-    await expectCause(scene, new RegExp(`${scene.etcd.url}: `));
+    await expectCause(scene, new RegExp(`${scene.etcd.linkUrl}: `));
     scene.etcd.server!.signal("SIGCONT");
   },
 
@@ -147,6 +147,30 @@ export const events = {
       await standby.launch([member]);
       await catchUp(scene);
     }
+  },
+
+  async "slow the link"({ etcd }) {
+    etcd.slowLink();
+    await etcd.writeLarge(3, 1_000_000);
+    await etcd.writeLarge(1, 10);
+  },
+
+  /** The source withdraws access while the standby cannot store keys. */
+  async "reach the standby's quota"(scene) {
+    const { etcd, standby } = scene;
+    const name = newName("user");
+    await etcd.call(Auth.method.userAdd, { name, password: newSecret() });
+    await expectRoles(scene, name, "");
+    await standby.stop(standby.members, "stop");
+    await standby.launch(standby.members, ["--quota-backend-bytes=512KiB"]);
+    await etcd.writeLarge(2, 1_000_000);
+    await etcd.writeLarge(1, 10);
+    await expectCause(scene, /cannot store what it receives/);
+    await scene.journal.linger(scene.rng.below(30_000));
+    await etcd.call(Auth.method.userDelete, { name });
+    await expectRoles(scene, name, undefined);
+    await standby.stop(standby.members, stopOrKill(scene));
+    await standby.launch();
   },
 } satisfies Record<string, Step>;
 

@@ -30,7 +30,7 @@ function outcomeIn(
   if (state === "following" && completeUntil > since) return "follows";
   if (state === "stopped" && cause.includes("stopped following, because")) return "refuses";
   if (mayBeReplaced && cause.includes("the source was replaced")) return "refuses";
-  const delayedUntil = /delayed until ([^.]+)/.exec(cause)?.[1] ?? "";
+  const delayedUntil = /delayed until ([^.;]+)/.exec(cause)?.[1] ?? "";
   if (Date.parse(delayedUntil) > Date.now() + delayMaxMs) return "delayed";
   throw new Error(`${JSON.stringify(overview.standby)} ${cause}`);
 }

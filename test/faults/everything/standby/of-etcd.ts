@@ -28,9 +28,9 @@ export async function followEtcd(world: World, ending: Step): Promise<void> {
   // Each event waits for retries or elections, and the ending may wait a minute for a snapshot.
   journal.extend(30_000 * names.length + 60_000);
   const directory = mkdtempSync(join(world.directory, "standby-"));
-  const [client = 0, peer = 0] = await freePorts(2);
+  const [client = 0, peer = 0, link = 0] = await freePorts(3);
   await using resources = new AsyncDisposableStack();
-  const etcd = resources.use(new FollowedEtcd(journal, directory, { client, peer }, rng.fork(1)));
+  const etcd = resources.use(new FollowedEtcd(journal, directory, { client, peer, link }, rng.fork(1)));
   if (names.includes("upgrade etcd")) etcd.executable = ensureEarlierEtcd();
   await etcd.start();
   await etcd.enableAuthentication();

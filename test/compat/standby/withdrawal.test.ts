@@ -1,0 +1,98 @@
+/** Access that the source withdraws ends on the standby, whatever stalls the keys, and a promotion says what it lacks. */
+import { expect, test } from "bun:test";
+import { outdatedPasswordsWarning } from "../../../src/state/standby/outdated-passwords";
+import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../../src/proto/gen/etcd/rpc_pb";
+import { untilCondition } from "../../tools/conditions";
+import { type startEtcd, startKeelson } from "../../tools/server";
+import { until } from "../../tools/until";
+import { etcdReleases } from "../migration/etcd-releases";
+import { bytes, enableAuth, put, quickEtcd, Stage } from "../migration/support";
+import { putLarge } from "./slow-source";
+import {
+  addReader,
+  compactAll,
+  outcomeOf,
+  patienceMs,
+  putMany,
+  root,
+  rootFlags,
+  rootHeaders,
+  startStandby,
+  untilCaughtUp,
+  untilWithdrawn,
+} from "./support";
+
+async function standbyWithReader(stage: Stage, start: typeof startEtcd, flags: string[] = []) {
+  const server = await stage.own(start());
+  const source = stage.client(server.url, root);
+  await put(source, "key");
+  await addReader(source, "eve");
+  await enableAuth(source, root.password);
+  const standby = await startStandby(stage, server.url, [...rootFlags(), ...flags]);
+  await untilCaughtUp(standby);
+  const read = (password = "old") =>
+    outcomeOf(stage.client(standby.url, { name: "eve", password }).call("range", { key: bytes("key") }));
+  expect(await read()).toBe("accepted");
+  const release = () => stage.migrate("--release", "--to", standby.url, "--to-user=root:secret");
+  return { server, source, standby, copy: stage.client(standby.url, root), read, release };
+}
+
+test.each(etcdReleases)("a standby at its quota withdraws access: etcd %s", async (_, start) => {
+  await using stage = new Stage();
+  const { source, standby, copy, read, release } = await standbyWithReader(stage, start, [
+    "--quota-backend-bytes=2MiB",
+  ]);
+  await putLarge(source, "large/", 20, 200_000);
+  await untilCondition(standby.url, "standby", "cannot store what it receives", rootHeaders, patienceMs);
+  await untilCondition(standby.url, "standby", "behind its source", rootHeaders, patienceMs);
+  await source.call("userDelete", { name: "eve" });
+  await untilWithdrawn(copy, "eve");
+  await release().result();
+  expect(await read()).toContain("authentication failed");
+});
+
+test("a standby withdraws access while its source has a CORRUPT alarm", async () => {
+  await using stage = new Stage();
+  const { source, standby, copy } = await standbyWithReader(stage, quickEtcd);
+  await source.call("alarm", { action: AlarmAction.ACTIVATE, alarm: AlarmType.CORRUPT, memberID: 1n });
+  await untilCondition(standby.url, "standby", "has a CORRUPT alarm", rootHeaders, patienceMs);
+  await source.call("userDelete", { name: "eve" });
+  await untilWithdrawn(copy, "eve");
+});
+
+test("a standby that waits for a snapshot copies the revocations of a Keelson source", async () => {
+  await using stage = new Stage();
+  const { server, source, standby, copy } = await standbyWithReader(stage, startKeelson);
+  // After two gaps, the next snapshot is delayed for a minute.
+  let restarted = standby;
+  for (const round of [1, 2]) {
+    await restarted.kill();
+    await putMany(source, "gap/", 3);
+    await compactAll(source);
+    restarted = await startStandby(stage, server.url, rootFlags(), restarted);
+    if (round === 1) await untilCaughtUp(restarted);
+  }
+  const init = { method: "POST", headers: rootHeaders };
+  expect((await fetch(`${server.url}/api/v1/users/eve/revoke-credentials`, init)).ok).toBe(true);
+  const { generations } = await source.call("moveIn", {});
+  expect(generations.map(({ user }) => user)).toEqual(["eve"]);
+  const hasCopied = async () => Bun.deepEquals((await copy.call("moveIn", {})).generations, generations);
+  await until("the revocation is copied", hasCopied);
+  expect((await copy.call("range", { key: bytes("gap/0") })).kvs[0]!.version).toBe(1n);
+});
+
+test.each(etcdReleases)(
+  "a promotion says when the passwords were copied: etcd %s",
+  async (version, start) => {
+    await using stage = new Stage();
+    const { server, source, release } = await standbyWithReader(stage, start);
+    const changedAt = new Date().toISOString();
+    await source.call("userChangePassword", { name: "eve", password: "new" });
+    await server.kill();
+    const run = release();
+    const { passwordsCopiedAt } = (await run.result()) as { passwordsCopiedAt: string };
+    expect(passwordsCopiedAt < changedAt).toBe(true);
+    expect(run.said()).toContain("the passwords were last copied from the source at");
+    if (version === "3.4") expect(run.said()).toContain(outdatedPasswordsWarning);
+  },
+);
