@@ -93,6 +93,16 @@ test("an edit on a member that is behind waits, and the restart that the status 
   await expectInEffect("new");
 });
 
+test("a member that was down during an edit and its revert does not apply that edit", async () => {
+  const [m1, m2, m3] = await start(3);
+  await m2.stop();
+  for (const password of ["new", "old"]) await restart(m1, password);
+  await restart(m3, "old");
+  await restart(m2, "new");
+  await expectInEffect("old");
+  await untilStatusHas("The version in effect is that of m1, m3.");
+});
+
 test("a trial and its revert under the previous release do not hold up the rollout that upgrades it", async () => {
   const released = { executable: ensureReleased("0.5.0") };
   const [m1, m2, m3] = await start(3, released);

@@ -11,7 +11,7 @@ import { SeededRng } from "../../base/rng";
 import { afterRemoval, forcedContext } from "../../state/lineage";
 import { appliedFilesKind, appliedFilesName, replacedUsersKind, replacedUsersName } from "../../state/setup";
 import { hashPassword } from "../auth/passwords";
-import type { Setup } from "./setup";
+import { type Setup, unknownPassword } from "./setup";
 import { expectStatus, issuerWith, Scene, setupWith, startWithLineage, validated } from "./test-support";
 
 async function startedWith(setup: Setup): Promise<[Scene, Node, Node, Node]> {
@@ -53,14 +53,17 @@ describe("a member that is behind", () => {
     expect(await scene.hasRootPassword("four")).toBe(true);
   });
 
-  test("is asked to restart once the version that it has edited is back", async () => {
+  test("stays behind when the version that it has edited is back", async () => {
     const [scene, m1, m2] = await startedWith(setupWith("one"));
     await scene.restart(m1, setupWith("two"));
     await scene.restart(m2, setupWith("three"));
     await scene.restart(m1, setupWith("one"));
-    await expectStatus(scene, m2, "Restart m2, or run keelson apply");
+    await expectStatus(scene, m2, "If it is newer, restart m1 or m3 with it");
     await scene.restart(m2, setupWith("three"));
+    expect(await scene.hasRootPassword("one")).toBe(true);
+    await scene.restart(m1, setupWith("three"));
     expect(await scene.hasRootPassword("three")).toBe(true);
+    await expectStatus(scene, m2, "verified");
   });
 
   test("does not take over with a copy that only lacks newer users", async () => {
@@ -83,6 +86,47 @@ describe("a member that is behind", () => {
     expect([auth.enabled, auth.userNames()]).toEqual([true, ["root"]]);
     expect(await scene.hasRootPassword(password)).toBe(true);
   });
+});
+
+describe("after an edit and its revert", () => {
+  const good = setupWith("one");
+  const [root, web] = good.users!;
+  const bad = setupWith("one", { users: [root!, { ...web!, roles: ["root", "web"] }] });
+
+  test("a member that was down does not apply the reverted edit", async () => {
+    const [scene, m1, m2, m3] = await startedWith(good);
+    scene.cluster.crash(m2);
+    for (const file of [bad, good]) await scene.restart(m1, file);
+    await scene.restart(m3, good);
+    await scene.restart(m2, bad);
+    expect(await pending(scene, good)).toEqual([]);
+    await expectStatus(scene, m2, "is that of m1, m3. If this file is older, replace it");
+  });
+
+  test("nor does a running member that could not record the edit, because it has a new passwordEnv", async () => {
+    const [scene, m1, m2] = await startedWith(good);
+    const unread = { ...bad, users: [{ ...root!, password: unknownPassword }, bad.users![1]!] };
+    scene.disks.set(m2.member!.id, validated(unread));
+    await scene.restart(m1, bad);
+    await expectStatus(scene, m2, "has a new passwordEnv");
+    await scene.restart(m1, good);
+    await expectStatus(scene, m2, "is that of m1, m3.");
+    await scene.restart(m2, bad);
+    expect(await pending(scene, good)).toEqual([]);
+  });
+
+  test.each(["running", "down"])(
+    "a member that was %s with the same file applies the next edit",
+    async (was) => {
+      const [scene, m1, m2] = await startedWith(good);
+      if (was === "down") scene.cluster.crash(m2);
+      for (const file of [bad, good]) await scene.restart(m1, file);
+      if (was === "down") await scene.restart(m2, good);
+      await expectStatus(scene, m2, "verified");
+      await scene.restart(m2, setupWith("two"));
+      expect(await scene.hasRootPassword("two")).toBe(true);
+    },
+  );
 });
 
 async function forgetMember(scene: Scene, node: Node): Promise<void> {
@@ -138,7 +182,7 @@ test("an edit revokes access if release 0.5.0, which named no version in effect,
   expect(await pending(scene, edited)).toEqual([]);
 });
 
-test("files that release 0.6.0 has recorded with different hashes count as equal", async () => {
+test("files that release 0.6.0 has recorded with different hashes count as equal on running members", async () => {
   const [scene, m1, m2, m3] = await startedWith(setupWith("one"));
   const stored = scene.member.state.namedRecords.get(appliedFilesKind, appliedFilesName)!.value;
   const digest = Bun.SHA256.hash(JSON.stringify(validated(setupWith("one"))), "base64");
@@ -147,6 +191,8 @@ test("files that release 0.6.0 has recorded with different hashes count as equal
   await scene.rewriteVersions({ ...stored, latest, [hex16(m1.member!.id)]: latest });
   await expectStatus(scene, m2, "verified");
   await scene.restart(m3, setupWith("two"));
+  expect(await scene.hasRootPassword("one")).toBe(true);
+  await scene.restart(m2, setupWith("two"));
   expect(await scene.hasRootPassword("two")).toBe(true);
 });
 

@@ -88,16 +88,16 @@ export class FileVersions {
   }
 
   /**
-   * Records the file as this member's. All equal files get the same hash, because only that shows later who has the
-   * version in effect. Releases up to 0.6.0 hash a reverted file anew.
+   * Records the file as this member's, and changes no other member's entry. A file that replaces the version in effect gets
+   * a new hash, even if it is a revert: a member that was down meanwhile may have the reverted edit on its disk.
    */
   async record(setup: Setup, plan: Plan, { takesEffect }: { readonly takesEffect: boolean }): Promise<void> {
     const equal = await this.#equalTo(setup, plan);
-    const hash = equal[0] ?? (await plan.passwords.hash(this.#id, digestOf(setup)));
+    const isNewVersion = takesEffect && equal[0] !== this.#stored[inEffectKey];
+    const known = isNewVersion ? undefined : equal[0];
+    const hash = known ?? (await plan.passwords.hash(this.#id, digestOf(setup)));
     const keys = new Set([inEffectKey, ...this.member.state.cluster.members().map(({ ID }) => hex16(ID))]);
-    const kept = Object.entries(this.#stored)
-      .filter(([key]) => keys.has(key))
-      .map(([key, one]) => [key, equal.includes(one) ? hash : one] as const);
+    const kept = Object.entries(this.#stored).filter(([key]) => keys.has(key));
     const value = {
       ...Object.fromEntries(kept),
       [this.#id]: hash,

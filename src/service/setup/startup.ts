@@ -94,7 +94,7 @@ export class StartupApply {
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
   #hasWaitedInVain = false;
-  /** The version of the record of files in which this member last looked for equal files. */
+  /** The version of the record of files with which this member last tried to catch up. */
   #matchedAt: number | undefined;
 
   /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
@@ -263,10 +263,11 @@ export class StartupApply {
 
   async #follow(): Promise<void> {
     await this.#updateRecords();
-    await this.#matchEqualFiles();
     const file = this.#fileToCompare();
-    if (file === undefined) this.#changed = undefined;
-    else if (mayCompare(this.#startFacts())) await this.#compare(file);
+    if (file === undefined) {
+      this.#changed = undefined;
+      await this.#catchUp();
+    } else if (mayCompare(this.#startFacts())) await this.#compare(file);
     if (this.#applied !== undefined) await this.#findRemoved(this.#applied);
   }
 
@@ -282,9 +283,14 @@ export class StartupApply {
     });
   }
 
-  /** This member only seems to be behind if an older release has recorded the same file with another hash. */
-  async #matchEqualFiles(): Promise<void> {
-    const { member } = this.parts;
+  /**
+   * A revert is a new version, so a member whose file never changed must record that it has this version too. It needs
+   * evidence from its disk: if the reverted edit were there, the next start would apply it.
+   */
+  async #catchUp(): Promise<void> {
+    const { member, onDisk } = this.parts;
+    const file = onDisk();
+    if (file === undefined || file.problem !== undefined) return;
     const applied = this.#applied;
     const version = member.state.namedRecords.versionOf(appliedFilesKind, appliedFilesName);
     if (applied === undefined || this.#matchedAt === version || !new FileVersions(member).isBehind) return;

@@ -16,7 +16,7 @@ export interface FileFacts {
   readonly isUnchanged: boolean;
   /** The names of the current members that have the version in effect. */
   readonly upToDateMembers: readonly string[];
-  /** This member's previous file is the version in effect. */
+  /** This member has recorded the version in effect. An equal file from before an edit and its revert does not count. */
   readonly wasUpToDate: boolean;
   /** The file would undo a later one (`outdated.ts`). This is only examined if no member is up to date. */
   readonly isOutdated: boolean;
