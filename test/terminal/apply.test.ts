@@ -282,6 +282,42 @@ test.each([
   },
 );
 
+test("status and dry run show a removal that will make an edit wait, until keelson apply", async () => {
+  const directory = newSetup();
+  const path = join(directory, "apply.yaml");
+  const write = (...prefixes: string[]) => {
+    const permissions = prefixes.map((prefix) => ({ prefix, access: "read" }));
+    writeFileSync(path, JSON.stringify({ roles: [{ name: "web", permissions }] }));
+  };
+  const options = { dataDir: join(directory, "data"), flags: [`--apply-file=${path}`] };
+  write("a/", "b/");
+  let server = await startKeelson(options);
+  const run = (...words: string[]) => keelson(directory, [...words, `--endpoints=${server.url}`]);
+  const restartWith = async (...prefixes: string[]) => {
+    await server.stop();
+    write(...prefixes);
+    server = await startKeelson(options);
+  };
+  try {
+    await untilCondition(server.url, "setup-access", "verified");
+    await run("ctl", "role", "revoke-permission", "web", "b/", "--prefix");
+    await restartWith("a/");
+    await untilCondition(server.url, "setup-file", "failed: An edit of the setup file may wait");
+    expect(await run("apply", "-f", path, "--dry-run")).toMatchObject({
+      code: 0,
+      out: "No changes.\n",
+      error: expect.stringMatching(/^warning: .* role "web", .* without --dry-run/),
+    });
+    expect(await run("apply", "-f", path)).toMatchObject({ code: 0, error: "" });
+    await untilCondition(server.url, "setup-file", "verified");
+    await restartWith("a/", "c/");
+    await untilCondition(server.url, "setup-file", "verified");
+    expect((await run("ctl", "role", "get", "web")).out).toContain("prefix c/");
+  } finally {
+    await server.kill();
+  }
+});
+
 test("without the flag, what the file granted is listed until keelson apply lists it", async () => {
   await using member = await restartedAfter((issuers) => issuers, false);
   expect(await member.asRoot(["doctor"])).toMatch(/--apply-file is not set, .* in effect: issuer "corp"/);

@@ -142,7 +142,7 @@ export const conditionTable = {
     remedy: "Check the source.",
     levels: { quotaWarningShare: 0.8, reportAgeSecondsMax: 60 },
   },
-  /** The file of `--apply-file` is not applied. Warning: another version is in effect, it lists removed access, or a password differs. */
+  /** The file of `--apply-file` is not applied. Warning: another version is in effect, access was removed outside the file, or a password differs. */
   "setup-file": {
     title: "Setup file",
     page: access,

@@ -56,6 +56,7 @@ export const applyCommand = command({
     for (const warning of setupWarnings(setup)) warn(warning);
     const request = { setup, dryRun: flags.dryRun === true, prune: flags.prune === true };
     const result = await sendSetup(request, flags, environment, say);
+    for (const warning of result.warnings ?? []) warn(warning);
     if (flags.writeOut === "json") print(`${printableJson(result)}\n`);
     else print(`${diffLines(result).join("\n")}\n`);
   },

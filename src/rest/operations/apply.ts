@@ -22,6 +22,11 @@ const ResultShape = named("ApplyResult", {
   dryRun: Type.Boolean(),
   changes: Type.Array(ChangeShape),
   unlisted: Type.Array(ObjectShape, { description: "The objects that `prune` would delete." }),
+  warnings: Type.Optional(
+    Type.Array(Type.String(), {
+      description: "In a dry run: what can make an edit of `--apply-file` wait, and how to clear it.",
+    }),
+  ),
 });
 export type ApplyJson = Static<typeof ResultShape>;
 

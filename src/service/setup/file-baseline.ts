@@ -40,6 +40,11 @@ export class FileBaseline {
     return this.#merge.withheld;
   }
 
+  /** Describes the objects to which an edit cannot add access without waiting. Call {@link compare} first. */
+  get delayingEdits(): readonly string[] {
+    return this.#merge.delayingEdits;
+  }
+
   /** Describes the objects that lack a known grant, and to which the file would add access. */
   async extendedAfterRemoval(): Promise<readonly string[]> {
     if (this.#records.length > 0) await this.compare();

@@ -59,10 +59,27 @@ export function notInEffect(upToDateMembers: readonly string[]): Condition {
   );
 }
 
-export function listsRemovedAccess(access: string): Condition {
+/** `delayingEdits` is empty if only whole objects or settings were removed. */
+export function listsRemovedAccess(access: string, delayingEdits: string): Condition {
   const text = "The setup file lists access that was removed from the cluster";
-  const remedy = `Remove it from the file too. To grant it again, run keelson apply with the file. ${dryRunFirst}`;
-  return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.`, remedy } };
+  const delay = delayingEdits === "" ? "" : ` ${editsWaitText(delayingEdits)}`;
+  const remedy = `Remove it from the file too, or keep it there to grant it again. Then run keelson apply with the file. ${dryRunFirst}`;
+  return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.${delay}`, remedy } };
+}
+
+function editsWaitText(objects: string): string {
+  return `An edit of the setup file may wait as a whole if it adds access to ${objects}, where some was removed outside the file.`;
+}
+
+export function editsWait(objects: string): Condition {
+  const remedy = `To clear this, run keelson apply with the file, even if that shows no changes. ${dryRunFirst}`;
+  const forRoot = { text: editsWaitText(objects), remedy };
+  return { ...warning(name, editsWaitText("a role, user or issuer"), remedy), forRoot };
+}
+
+/** What a dry run of `keelson apply` says instead of {@link editsWait}. */
+export function editsWaitWarning(objects: string): string {
+  return `${editsWaitText(objects)} To clear this, run keelson apply without --dry-run, and give all members the same file.`;
 }
 
 export function passwordsNotInEffect(users: string): Condition {

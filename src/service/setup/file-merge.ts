@@ -27,6 +27,7 @@ import {
 } from "./rules/grant-kinds";
 import {
   addsAfterRemoval,
+  canDelayEdit,
   chooseObjectAction,
   type GrantKind,
   type Identified,
@@ -63,6 +64,8 @@ export class FileMerge {
   readonly withheld: string[] = [];
   /** Describes the objects that lack a known grant, and to which the file would add access. */
   readonly extendedAfterRemoval: string[] = [];
+  /** Describes the objects that make this file wait, or that can make an edit of the version in effect wait. */
+  readonly delayingEdits: string[] = [];
   /** What the file lists, by object id. */
   readonly listed = new Map<string, BaselineEntry>();
   /** By object id, the grants that the cluster has before the file is applied, but not afterwards. */
@@ -240,7 +243,11 @@ export class FileMerge {
     const knownGrantIds = new Set(knownIds.values().filter(isGrantId));
     const facts = { inFile, inCluster, previousIds, knownIds: knownGrantIds, widenedIds };
     const merged = mergeGrants(facts, kind);
-    if (addsAfterRemoval(facts, merged, kind)) this.extendedAfterRemoval.push(name);
+    const isExtended = addsAfterRemoval(facts, merged, kind);
+    if (isExtended) this.extendedAfterRemoval.push(name);
+    // An object that only `keelson apply` manages lacks every grant that the command has ever revoked.
+    const isInPreviousFile = previousIds.has(existence);
+    if (isExtended || (isInPreviousFile && canDelayEdit(facts, merged))) this.delayingEdits.push(name);
     const { granted, withheld, revokedIds } = merged;
     // When an issuer is renamed, record its rules as revoked under the old name. Otherwise, reverting the rename could treat
     // them as removed outside the file, and would not grant them.

@@ -15,7 +15,7 @@ import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { type BaselineEntry, baselineKind } from "../../state/setup";
 import { passwordLogin } from "../auth/access";
 import { type Setup, unknownPassword } from "./setup";
-import { Scene, setupWith, validated } from "./test-support";
+import { expectStatus, Scene, setupWith, validated } from "./test-support";
 
 describe("apply", () => {
   test("a dry run shows what a real run applies and audits, and a second run writes nothing", async () => {
@@ -556,6 +556,62 @@ describe("at member startup", () => {
     await reported(scene, "setup-file", "verified");
     await scene.restart(scene.cluster.nodes[0]!, withPermissions("new/:read"));
     expect(await scene.apply(withPermissions("new/:read"))).toEqual([]);
+  });
+
+  const withoutRole = setupWith("one", {
+    users: [
+      { name: "root", password: "one" },
+      { name: "web", password: "web's" },
+    ],
+  });
+
+  test.each([
+    [
+      'role "web"',
+      withPermissions("a/:read", "b/:read"),
+      withPermissions("a/:read"),
+      withPermissions("a/:read", "c/:read"),
+    ],
+    ['user "web"', setupWith("one"), withoutRole, setupWith("one")],
+    ['issuer "corp"', withRules("a:web b:web"), withRules("a:web"), withRules("a:web c:web")],
+  ])(
+    "a removal from %s that can make an edit wait is shown until keelson apply",
+    async (name, first, removed, later) => {
+      const scene = await tracking(first);
+      const [node] = scene.cluster.nodes as [Node];
+      await scene.apply(removed);
+      await expectStatus(scene, node, `may wait as a whole if it adds access to ${name},`);
+      await expectStatus(scene, node, "Then run keelson apply with the file.");
+      // After another edit, the command above is a removal like any other, not the start of this file's rollout.
+      await scene.restart(node, { ...first, ...edit });
+      await scene.restart(node, removed);
+      await expectStatus(scene, node, "warning: An edit of the setup file may wait");
+      expect(await reported(scene, "setup-file", "failed")).toMatch(
+        new RegExp(`${name},.* run keelson apply`),
+      );
+      expect(await scene.warningsOf(removed)).toEqual([expect.stringContaining(`${name},`)]);
+      expect(await scene.apply(removed)).toEqual([]);
+      await reported(scene, "setup-file", "verified");
+      expect(await scene.warningsOf(removed)).toEqual([]);
+      await scene.restart(node, later);
+      expect(await scene.apply(later, { dryRun: true })).toEqual([]);
+    },
+  );
+
+  test("a permission that was replaced by a wider prefix is shown, because an edit that drops it waits", async () => {
+    const scene = await tracking(withPermissions("web/a:read"));
+    await scene.apply(withPermissions("web/:read"));
+    expect(await reported(scene, "setup-file", "failed")).toContain('adds access to role "web"');
+    await scene.restart(scene.cluster.nodes[0]!, withPermissions("web/:read", "new/:read"));
+    expect(await reported(scene, "setup-file", "failed")).toContain('removed from role "web"');
+  });
+
+  test("a role that only keelson apply manages is shown only for a file that would wait", async () => {
+    const scene = await tracking(onlyRoot);
+    for (const prefix of ["a/", "b/"]) await scene.apply(withPermissions(`${prefix}:read`));
+    expect(await scene.warningsOf(withPermissions("b/:read"))).toEqual([]);
+    expect(await scene.warningsOf(withPermissions("c/:read"))).toHaveLength(1);
+    await reported(scene, "setup-file", "verified");
   });
 
   test("an edit that replaces a permission after a removal waits as a whole", async () => {

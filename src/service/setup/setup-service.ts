@@ -11,6 +11,8 @@ import { charactersMax } from "../audit/audit-log";
 import { checkRoot } from "../auth/permissions";
 import { changeTexts } from "./diff";
 import { FileBaseline } from "./file-baseline";
+import { editsWaitWarning } from "./file-condition";
+import { listOf } from "./file-plan";
 import { GrantedAccess, planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
 import { type Change, Plan, type SetupObject } from "./section";
@@ -25,6 +27,8 @@ const attemptsMax = 10;
 interface ApplyOutcome {
   readonly changes: readonly Change[];
   readonly unlisted: readonly SetupObject[];
+  /** Only in a dry run, and omitted if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 interface SetupParts {
@@ -54,8 +58,8 @@ export class SetupService {
   }
 
   /** Changes nothing if it rejects, unless the error is a timeout. @throws {BadSchedule} for an unusable destination. */
-  apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
-    return this.commit(options, call, async (plan) => {
+  async apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
+    const outcome = await this.commit(options, call, async (plan) => {
       if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
       // The same file may reach a member later, after some of its access was removed.
@@ -64,6 +68,12 @@ export class SetupService {
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);
     });
+    if (!options.dryRun || !this.access.hasFile) return outcome;
+    // A real run also updates the baseline, which the list of changes does not show.
+    const baseline = new FileBaseline(this.parts.member, setup);
+    await baseline.compare();
+    const objects = listOf(baseline.delayingEdits);
+    return objects === "" ? outcome : { ...outcome, warnings: [editsWaitWarning(objects)] };
   }
 
   newPasswordHashes(call: Pick<Call, "canceled">): PasswordHashes {

@@ -74,6 +74,16 @@ interface Attempt {
   readonly warnings: readonly string[];
 }
 
+/** What was removed outside the applied file, and the versions of the state in which that was found. */
+interface Removals {
+  readonly setup: Setup;
+  readonly versions: string;
+  /** The removed access that the file lists. */
+  readonly listed: string;
+  /** The objects to which an edit cannot add access without waiting. */
+  readonly delayingEdits: string;
+}
+
 export class StartupApply {
   /** Whether the file from the start has been dealt with, even if it has to wait for a rollout. */
   #isSettled = false;
@@ -84,8 +94,7 @@ export class StartupApply {
   #failingSinceMs: number | undefined;
   /** Why a later version of the file is not applied, and the versions of the state that it was compared with. */
   #changed: { readonly setup: Setup; readonly versions: string; readonly condition: Condition } | undefined;
-  /** The access that the applied file lists, but that was removed from the cluster. */
-  #removed: { readonly setup: Setup; readonly versions: string; readonly list: string } | undefined;
+  #removed: Removals | undefined;
   /** The users whose password is not that of the applied file. */
   #otherPasswords = "";
   /** Remembers comparisons, so that each stored hash costs at most one. */
@@ -160,11 +169,11 @@ export class StartupApply {
     if (versions.isBehind) return conditions.notInEffect(versions.upToDateMembers);
     const hasOtherRecipients = listsOtherRecipients(this.#applied, member);
     const passwords = this.#otherPasswords === "" ? [] : [`the password of ${this.#otherPasswords}`];
-    if (this.#removed?.list)
-      return conditions.withBroughtBack(conditions.listsRemovedAccess(this.#removed.list), [
-        ...passwords,
-        ...(hasOtherRecipients ? ["the backup recipients"] : []),
-      ]);
+    const secrets = [...passwords, ...(hasOtherRecipients ? ["the backup recipients"] : [])];
+    const { listed = "", delayingEdits = "" } = this.#removed ?? {};
+    if (listed !== "")
+      return conditions.withBroughtBack(conditions.listsRemovedAccess(listed, delayingEdits), secrets);
+    if (delayingEdits !== "") return conditions.withBroughtBack(conditions.editsWait(delayingEdits), secrets);
     if (hasOtherRecipients) return conditions.withBroughtBack(conditions.recipientsNotInEffect, passwords);
     if (this.#otherPasswords !== "") return conditions.passwordsNotInEffect(this.#otherPasswords);
     if (file === undefined) return conditions.notReadRecently;
@@ -313,7 +322,12 @@ export class StartupApply {
     const baseline = new FileBaseline(member, setup);
     await baseline.compare();
     this.#otherPasswords = listOf((await baseline.usersWithOtherPassword(this.#passwords)).map(objectText));
-    this.#removed = { setup, versions, list: listOf(baseline.removed) };
+    this.#removed = {
+      setup,
+      versions,
+      listed: listOf(baseline.removed),
+      delayingEdits: listOf(baseline.delayingEdits),
+    };
   }
 
   /** Records an edited file as applied if that changes nothing, because another member or `keelson apply` came first. */

@@ -41,6 +41,8 @@ export class Scene {
   onDisk: Setup | undefined;
   /** Takes precedence over `onDisk` for the member with this id. */
   readonly disks = new Map<bigint, Setup>();
+  /** The services of the members that were started with a file. */
+  readonly #services = new Map<Member, SetupService>();
 
   constructor(readonly cluster = new Cluster(3).start()) {}
 
@@ -77,6 +79,14 @@ export class Scene {
     return outcome === "pending" ? expect.unreachable() : outcome.changes.map(changeText);
   }
 
+  /** Resolves with the warnings of a dry run on the first running member. */
+  async warningsOf(setup: Setup): Promise<readonly string[]> {
+    const service = this.#services.get(this.member) ?? this.service(this.member);
+    const options = { dryRun: true, prune: false, probe: async () => {} };
+    const outcome = await this.settle(service.apply(validated(setup), options, new PlainCall(thisMember)));
+    return outcome === "pending" ? expect.unreachable() : (outcome.warnings ?? []);
+  }
+
   /** Resolves with whether authentication was on when the member was allowed to serve clients. */
   async start(member: Member, setup: Setup): Promise<boolean> {
     const parts = {
@@ -87,6 +97,7 @@ export class Scene {
       onDisk: () => ({ setup: this.disks.get(member.id) ?? this.onDisk }),
       setup: validated(setup),
     };
+    this.#services.set(member, parts.service);
     await new StartupApply(parts).allowsClients(() => {});
     return member.state.auth.enabled;
   }

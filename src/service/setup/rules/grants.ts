@@ -108,12 +108,24 @@ export function addsAfterRemoval<Grant>(
   { withheld }: MergedGrants<Grant>,
   kind: GrantKind<Grant>,
 ): boolean {
-  if (withheld.length === 0 && unlistedKnownIds(facts).isSubsetOf(facts.widenedIds)) return false;
+  if (!lacksKnownGrant(facts, withheld)) return false;
   const existingIds = facts.knownIds.union(idsOf(facts.inCluster));
   const isHeld = coveredBy(facts.inCluster, kind);
   const addsNothing = (grant: Grant): boolean =>
     kind.canBeWidened(grant) && (kind.accessOf(grant).length === 0 || isHeld(grant));
   return facts.inFile.some(({ grant, id }) => !existingIds.has(id) && !addsNothing(grant));
+}
+
+/**
+ * Whether {@link addsAfterRemoval} can hold for an edit of this file. The edit may keep the listed grants, or drop them: a grant
+ * that was replaced by a wider one counts as removed once the file no longer lists it.
+ */
+export function canDelayEdit<Grant>(facts: GrantFacts<Grant>, { withheld }: MergedGrants<Grant>): boolean {
+  return lacksKnownGrant(facts, withheld) || lacksKnownGrant({ ...facts, inFile: [] }, []);
+}
+
+function lacksKnownGrant<Grant>(facts: GrantFacts<Grant>, withheld: readonly Grant[]): boolean {
+  return withheld.length > 0 || !unlistedKnownIds(facts).isSubsetOf(facts.widenedIds);
 }
 
 /** Returns the known grants that neither the file nor the cluster has. */
