@@ -37,7 +37,10 @@ export const replacedUsersKind = declareRecords({
 /** The name of the only record of `grantedAccessKind`. */
 export const grantedAccessName = "setup";
 
-/** Short hashes of the users, roles and issuers that `--apply-file` lists, and of those that it no longer lists. */
+/**
+ * Short hashes of the users, roles, issuers, protected prefixes and quotas that `--apply-file` lists, and of those that it no
+ * longer lists. Releases up to 0.7.0 ignore the hashes of protected prefixes and quotas.
+ */
 export const grantedAccessKind = declareRecords({
   id: "granted-access",
   codec: jsonCodec(Type.Object({ listed: Type.Array(Type.String()), dropped: Type.Array(Type.String()) })),
@@ -47,7 +50,8 @@ export const grantedAccessKind = declareRecords({
   export: "keep",
 });
 
-/** This many ids fit into a record beside those of the largest file. */
+/** Together, this many ids fit into a record. `listedMax` covers the access and protected prefixes of the largest file. */
+export const listedMax = 2_400;
 export const droppedMax = 3_500;
 
 const ListedShape = Type.Object({

@@ -148,7 +148,7 @@ export const conditionTable = {
     page: access,
     remedy: "Fix the cause. The member retries automatically.",
   },
-  /** The cluster grants access that the setup file no longer lists. */
+  /** The cluster grants access that the setup file no longer lists. Warning: such a quota or protected prefix remains, or a member lacks `--apply-file`. */
   "setup-access": {
     title: "Unlisted access",
     page: access,

@@ -42,6 +42,10 @@ export class FileVersions {
     return this.#id in this.#stored;
   }
 
+  get isUpToDate(): boolean {
+    return this.#isUpToDate(this.#id);
+  }
+
   /** Whether another version has taken effect since this member's file was recorded. */
   get isBehind(): boolean {
     return inEffectKey in this.#stored && !this.#isUpToDate(this.#id);
@@ -77,7 +81,7 @@ export class FileVersions {
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
       upToDateMembers,
-      wasUpToDate: this.#isUpToDate(this.#id),
+      wasUpToDate: this.isUpToDate,
       isOutdated,
       undoesRestore:
         mayFollowRestore &&

@@ -1,6 +1,6 @@
 /**
- * Remembers the users, roles and issuers that `--apply-file` has listed, and reports those that outlive their entry.
- * Rules, permissions and a user's roles need no such memory: applying the file replaces them.
+ * Remembers the objects that `--apply-file` has listed, and reports those that outlive their entry. Rules, permissions and
+ * a user's roles need no such memory: applying the file replaces them.
  */
 import { hash } from "node:crypto";
 import { type Condition, failed, notChecked, verified } from "../../base/domain/condition";
@@ -8,14 +8,16 @@ import { setupBaselineLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { shellQuoted } from "../../base/text/shell-words";
 import { rootName } from "../../state/auth/auth-table";
-import { droppedMax, grantedAccessKind, grantedAccessName } from "../../state/setup";
+import { droppedMax, grantedAccessKind, grantedAccessName, listedMax } from "../../state/setup";
 import type { StateMachine } from "../../state/state-machine";
 import { objectText } from "./diff";
 import type { Plan, SetupObject } from "./section";
+import { storedPrefixes } from "./sections/protected-prefixes";
+import { listedQuotas, storedQuotas } from "./sections/quotas";
 import type { Setup } from "./setup";
 import { isCopied } from "./standby";
 
-type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords" | "standby">;
+type State = Pick<StateMachine, "auth" | "featureLevel" | "namedRecords" | "quotas" | "standby">;
 type Granted = Required<SetupObject>;
 
 const conditionName = "setup-access";
@@ -25,6 +27,7 @@ const shownMax = 10;
 const idOf = ({ kind, name }: Granted): string => hash("sha256", `${kind} ${name}`, "base64").slice(0, 8);
 const namesOf = (list: readonly { readonly name: string }[] = []) => list.map(({ name }) => name);
 const recordOf = ({ namedRecords }: State) => namedRecords.get(grantedAccessKind, grantedAccessName)?.value;
+const grantsAccess = ({ kind }: Granted): boolean => ["issuer", "user", "role"].includes(kind);
 
 /** Leaves out the user and the role root, which are never pruned. */
 function objectsOf(names: Record<"issuer" | "user" | "role", readonly string[]>): Granted[] {
@@ -33,15 +36,24 @@ function objectsOf(names: Record<"issuer" | "user" | "role", readonly string[]>)
   );
 }
 
-function idsIn({ issuers, users, roles }: Setup): string[] {
-  return objectsOf({ issuer: namesOf(issuers), user: namesOf(users), role: namesOf(roles) }).map(idOf);
+/** Access comes first, so that the limits of the record cut off only quotas. */
+function idsIn({ issuers, users, roles, protectedPrefixes = [], quotas = [] }: Setup): string[] {
+  return [
+    ...objectsOf({ issuer: namesOf(issuers), user: namesOf(users), role: namesOf(roles) }),
+    ...protectedPrefixes.map((name) => ({ kind: "protectedPrefix", name })),
+    ...listedQuotas(quotas),
+  ].map(idOf);
 }
 
-function existing({ auth }: State, ids: readonly string[]): Granted[] {
+function existing(state: State, ids: readonly string[]): Granted[] {
   if (ids.length === 0) return [];
+  const { auth } = state;
   const wanted = new Set(ids);
-  const all = objectsOf({ issuer: namesOf(auth.issuers), user: auth.userNames(), role: auth.roleNames() });
-  return all.filter((one) => wanted.has(idOf(one)));
+  return [
+    ...objectsOf({ issuer: namesOf(auth.issuers), user: auth.userNames(), role: auth.roleNames() }),
+    ...storedPrefixes(state),
+    ...storedQuotas(state),
+  ].filter((one) => wanted.has(idOf(one)));
 }
 
 /** Also forgets what was deleted, so that its name can be used again. */
@@ -50,7 +62,10 @@ function planRecord(plan: Plan, listed: readonly string[], kept: readonly string
   const before = recordOf(state);
   const granted = new Set([...(before?.listed ?? []), ...(before?.dropped ?? [])]);
   const unlisted = [...granted.difference(new Set([...listed, ...kept]))];
-  const after = { listed, dropped: existing(state, unlisted).slice(0, droppedMax).map(idOf) };
+  const after = {
+    listed: listed.slice(0, listedMax),
+    dropped: existing(state, unlisted).slice(0, droppedMax).map(idOf),
+  };
   if (state.featureLevel >= setupBaselineLevel && !Bun.deepEquals(before, after))
     plan.record(grantedAccessKind, grantedAccessName, after);
 }
@@ -63,7 +78,7 @@ export function planGranted(setup: Setup, plan: Plan): void {
 /** Whether the cluster has a user, role or issuer that the version in effect lists, and `setup` does not. */
 export function wouldDropAccess(setup: Setup, state: State): boolean {
   const dropped = new Set(recordOf(state)?.listed).difference(new Set(idsIn(setup)));
-  return existing(state, [...dropped]).length > 0;
+  return existing(state, [...dropped]).some(grantsAccess);
 }
 
 /** Objects listed in `keelson apply` are no longer reported, even if the setup file has dropped them. */
@@ -74,76 +89,119 @@ export function planKept(setup: Setup, plan: Plan, hasFile: boolean): void {
   planRecord(plan, hasFile ? record.listed : record.listed.filter((id) => !kept.has(id)), [...kept]);
 }
 
-export class GrantedAccess {
-  #cache: { readonly of: string; readonly left: readonly Granted[] } | undefined;
+interface Leftovers {
+  /** What the file has stopped listing. */
+  readonly dropped: readonly Granted[];
+  /** On a member without a setup file: the access that the file still lists. */
+  readonly unmanaged: readonly Granted[];
+}
 
-  /** On a member without a setup file, everything that an earlier file granted is left over. */
+export class GrantedAccess {
+  #cache: { readonly of: string; readonly left: Leftovers } | undefined;
+  #listed: { readonly setup: Setup; readonly ids: readonly string[] } | undefined;
+
+  /** Whether this member runs with `--apply-file`. That says nothing about the others. */
   hasFile = false;
 
   constructor(private readonly state: State) {}
 
-  get #left(): readonly Granted[] {
-    const { state } = this;
-    const of = `${this.hasFile} ${state.auth.revision} ${state.namedRecords.versionOf(grantedAccessKind, grantedAccessName)}`;
+  get #left(): Leftovers {
+    const { state, hasFile } = this;
+    const of = `${hasFile} ${state.auth.revision} ${state.namedRecords.version}`;
     if (this.#cache?.of !== of) {
       const { listed = [], dropped = [] } = recordOf(state) ?? {};
-      this.#cache = { of, left: existing(state, this.hasFile ? dropped : [...listed, ...dropped]) };
+      const unmanaged = hasFile ? [] : existing(state, listed).filter(grantsAccess);
+      this.#cache = { of, left: { dropped: existing(state, dropped), unmanaged } };
     }
     return this.#cache.left;
   }
 
-  /** Whether the record is missing after an upgrade, or names something that was deleted. */
-  get needsUpdate(): boolean {
-    return (
-      this.state.featureLevel >= setupBaselineLevel &&
-      recordOf(this.state)?.dropped.length !== this.#left.length
-    );
+  /**
+   * Whether the record is missing after an upgrade, names something that was deleted, or does not list the version in effect.
+   * Release 0.7.0 lists no quotas or protected prefixes, and `keelson apply` through a member without the flag unlists objects.
+   */
+  needsUpdate(applied: Setup, isInEffect: boolean): boolean {
+    if (this.state.featureLevel < setupBaselineLevel) return false;
+    const record = recordOf(this.state);
+    if (record?.dropped.length !== this.#left.dropped.length) return true;
+    if (this.#listed?.setup !== applied)
+      this.#listed = { setup: applied, ids: idsIn(applied).slice(0, listedMax) };
+    return isInEffect && !Bun.deepEquals(record.listed, this.#listed.ids);
   }
 
-  planUpdate(applied: Setup, plan: Plan): void {
-    planRecord(plan, recordOf(this.state)?.listed ?? idsIn(applied));
+  planUpdate(applied: Setup, isInEffect: boolean, plan: Plan): void {
+    const listed = recordOf(this.state)?.listed;
+    planRecord(plan, isInEffect || listed === undefined ? idsIn(applied) : listed);
   }
 
   condition(): Condition | undefined {
-    const { state, hasFile } = this;
-    if (!hasFile && this.#left.length === 0) return undefined;
-    if (recordOf(state) === undefined)
+    const { dropped, unmanaged } = this.#left;
+    if (dropped.some(grantsAccess)) return this.#droppedCondition(dropped);
+    if (unmanaged.length > 0) return flagNotSet(unmanaged);
+    if (!this.hasFile) return undefined;
+    if (dropped.length > 0) return this.#droppedCondition(dropped);
+    if (recordOf(this.state) === undefined)
       return notChecked(
         conditionName,
         `Access is tracked once the setup file is applied at feature level ${setupBaselineLevel}.`,
       );
-    const left = this.#left;
-    if (left.length === 0)
-      return verified(conditionName, "No access remains that was removed from the setup file.");
-    const text = hasFile
+    return verified(conditionName, "No access remains that was removed from the setup file.");
+  }
+
+  #droppedCondition(dropped: readonly Granted[]): Condition {
+    const { state, hasFile } = this;
+    const hasAccess = dropped.some(grantsAccess);
+    const text = hasAccess
       ? "Access that was removed from the setup file is still in effect"
-      : "--apply-file is not set, but access that a setup file granted is still in effect";
-    const counts = [...Map.groupBy(left, ({ kind }) => kind)].map(([kind, { length }]) =>
-      plural(length, kind),
-    );
-    const shown = left.slice(0, shownMax);
-    const more = left.length > shownMax ? ` and ${left.length - shownMax} more` : "";
-    const keepsIssuers = state.auth.issuers.length > left.filter(({ kind }) => kind === "issuer").length;
-    const commands = shown.map(
-      (one) => deleteCommand(one, keepsIssuers) + (isCopied(one, state, {}) ? " (on the source)" : ""),
-    );
-    return {
-      ...failed(conditionName, `${text}: ${counts.join(", ")}.`),
-      // The file may have been meant only for the first start, or only for another member.
-      ...(!hasFile && { advisory: true }),
-      forRoot: {
-        text: `${text}: ${shown.map(objectText).join(", ")}${more}.`,
-        remedy: `To remove it, run: ${[...new Set(commands)].join("; ")}`,
-      },
-    };
+      : "Settings that were removed from the setup file are still in effect";
+    const keepsIssuers = state.auth.issuers.length > dropped.filter(({ kind }) => kind === "issuer").length;
+    const commands = dropped
+      .slice(0, shownMax)
+      .map((one) => deleteCommand(one, keepsIssuers) + (isCopied(one, state, {}) ? " (on the source)" : ""));
+    const remedy = `To remove ${hasAccess ? "it" : "them"}, run: ${[...new Set(commands)].join("; ")}`;
+    // Without the flag, the file may have been meant only for the first start.
+    const isWarning = !hasAccess || !hasFile;
+    return { ...listing(text, dropped, remedy), ...(isWarning && { advisory: true }) };
   }
 }
 
+/** Advises no deletion, because the file lists this access, and the other members may still run with it. */
+function flagNotSet(objects: readonly Granted[]): Condition {
+  const text = "--apply-file is not set, but access that a setup file granted is still in effect";
+  const remedy =
+    "Restart this member with --apply-file. If no member uses that flag any more, run keelson apply with the file " +
+    "to keep this access without a warning. Use --dry-run first.";
+  return { ...listing(text, objects, remedy), remedy, advisory: true };
+}
+
+/** Only root sees the names and `remedy`. */
+function listing(text: string, objects: readonly Granted[], remedy: string): Condition {
+  const counts = [...Map.groupBy(objects, ({ kind }) => objectText({ kind }))].map(([noun, { length }]) =>
+    plural(length, noun, noun.endsWith("x") ? `${noun}es` : `${noun}s`),
+  );
+  const names = objects.slice(0, shownMax).map(objectText).join(", ");
+  const more = objects.length > shownMax ? ` and ${objects.length - shownMax} more` : "";
+  return {
+    ...failed(conditionName, `${text}: ${counts.join(", ")}.`),
+    forRoot: { text: `${text}: ${names}${more}.`, remedy },
+  };
+}
+
 function deleteCommand({ kind, name }: Granted, keepsIssuers: boolean): string {
-  if (kind !== "issuer")
-    return `keelson ctl ${kind} delete ${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`;
-  // Pruning with the whole file would also delete the users and roles that were created in other ways.
-  return keepsIssuers
-    ? 'keelson apply --prune -f FILE, where FILE has only the "issuers" to keep'
-    : "echo 'issuers: []' | keelson apply --prune -f -";
+  const argument = `${name.startsWith("-") ? "-- " : ""}${shellQuoted(name)}`;
+  switch (kind) {
+    case "prefixQuota":
+      return `keelson quota remove --prefix=${shellQuoted(name)}`;
+    case "userQuota":
+      return `keelson quota remove --for-user=${shellQuoted(name)}`;
+    case "protectedPrefix":
+      return `keelson protect remove ${argument}`;
+    case "issuer":
+      // Pruning with the whole file would also delete the users and roles that were created in other ways.
+      return keepsIssuers
+        ? 'keelson apply --prune -f FILE, where FILE has only the "issuers" to keep'
+        : "echo 'issuers: []' | keelson apply --prune -f -";
+    default:
+      return `keelson ctl ${kind} delete ${argument}`;
+  }
 }

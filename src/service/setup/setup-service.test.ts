@@ -685,7 +685,10 @@ describe("at member startup", () => {
     await scene.apply({ users: [{ name: "manual", noPassword: true }] });
     // The second edit must not make the cluster forget the first.
     for (const password of ["one", "two"])
-      await scene.restart(scene.cluster.nodes[1]!, { users: [{ name: "root", password }] });
+      await scene.restart(scene.cluster.nodes[1]!, {
+        users: [{ name: "root", password }],
+        protectedPrefixes: ["web/"],
+      });
     expect(await reported(scene, "setup-access", "failed")).toEndWith(
       'in effect: user "web", role "web". To remove it, run: keelson ctl user delete web; keelson ctl role delete web',
     );
@@ -693,6 +696,55 @@ describe("at member startup", () => {
     expect(await reported(scene, "setup-access", "failed")).toContain('in effect: user "web".');
     await scene.apply({ users: [] }, { prune: true });
     await reported(scene, "setup-access", "verified");
+  });
+
+  const limited = setupWith("one", {
+    protectedPrefixes: ["web/", "-é "],
+    quotas: [
+      { prefix: "é/", keys: 1 },
+      { user: "web", requestsPerSecond: 1 },
+    ],
+  });
+
+  test("a quota or protected prefix that a rollback leaves is reported until it is removed or kept", async () => {
+    const scene = await tracking(setupWith("one"));
+    const [node] = scene.cluster.nodes as [Node];
+    const manual = { prefix: "manual/", keys: 1 };
+    await scene.apply({ quotas: [manual] });
+    for (const file of [limited, setupWith("one")]) await scene.restart(node, file);
+    await expectStatus(scene, node, "warning: Settings that were removed", "setup-access");
+    expect(await reported(scene, "setup-access", "failed")).toEndWith(
+      'in effect: protected prefix "-é ", user quota "web", prefix quota "é/". To remove them, run: ' +
+        "keelson protect remove -- '-é '; keelson quota remove --for-user=web; keelson quota remove --prefix='é/'",
+    );
+    await scene.apply({ quotas: [manual] }, { prune: true });
+    await expectStatus(scene, node, 'in effect: protected prefix "-é ".', "setup-access");
+    await scene.apply({ protectedPrefixes: limited.protectedPrefixes! });
+    await reported(scene, "setup-access", "verified");
+  });
+
+  test("a file with more quotas than the record holds is applied, and none counts as removed", async () => {
+    const quotas = Array.from({ length: 6_000 }, (_, at) => ({ prefix: `${at}/`, keys: 1 }));
+    const scene = await tracking({ quotas });
+    await scene.restart(scene.cluster.nodes[0]!, { quotas: quotas.toReversed() });
+    await reported(scene, "setup-file", "verified");
+    await reported(scene, "setup-access", "verified");
+  });
+
+  test("a member without the flag advises no deletion, and keelson apply through it ends no tracking", async () => {
+    const scene = await secured();
+    const [first, second] = scene.cluster.nodes as [Node, Node];
+    scene.cluster.crash(first);
+    const withoutFlag = scene.cluster.open(first);
+    await scene.settle(withoutFlag.ready());
+    scene.service(withoutFlag);
+    const report = await reported(scene, "setup-access", "failed");
+    expect(report).toContain('user "web", role "web". Restart this member with --apply-file.');
+    expect(report).not.toMatch(/delete|prune/);
+    await scene.apply(setupWith("one"));
+    await scene.settle(withoutFlag.pause(3_000));
+    await scene.restart(second, onlyRoot);
+    await expectStatus(scene, second, "keelson ctl user delete web", "setup-access");
   });
 
   test("access is tracked from the end of an upgrade on, without another restart", async () => {

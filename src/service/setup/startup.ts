@@ -285,9 +285,12 @@ export class StartupApply {
     const { member, service } = this.parts;
     const applied = this.#applied;
     if (applied === undefined) return;
-    if (!lacksBaseline(member) && !service.access.needsUpdate) return;
+    // After a timeout, the member's entry may already be that of the file that is still being compared.
+    const isInEffect = (): boolean =>
+      new FileVersions(member).isUpToDate && this.#fileToCompare() === undefined;
+    if (!lacksBaseline(member) && !service.access.needsUpdate(applied, isInEffect())) return;
     await this.#commit(async (plan) => {
-      service.access.planUpdate(applied, plan);
+      service.access.planUpdate(applied, isInEffect(), plan);
       if (lacksBaseline(member)) await new FileBaseline(member, applied).plan(plan);
     });
   }

@@ -41,7 +41,6 @@ export class Scene {
   onDisk: Setup | undefined;
   /** Takes precedence over `onDisk` for the member with this id. */
   readonly disks = new Map<bigint, Setup>();
-  /** The services of the members that were started with a file. */
   readonly #services = new Map<Member, SetupService>();
 
   constructor(readonly cluster = new Cluster(3).start()) {}
@@ -64,11 +63,11 @@ export class Scene {
   }
 
   service(member: Member): SetupService {
-    return new SetupService({
-      member,
-      audit: { record: (_, event) => this.audited.push(event) },
-      bcryptCost: 4,
-    });
+    const service =
+      this.#services.get(member) ??
+      new SetupService({ member, audit: { record: (_, event) => this.audited.push(event) }, bcryptCost: 4 });
+    this.#services.set(member, service);
+    return service;
   }
 
   async apply(setup: Setup, { caller = thisMember, ...options }: ApplyOptions = {}): Promise<string[]> {
@@ -81,7 +80,7 @@ export class Scene {
 
   /** Resolves with the warnings of a dry run on the first running member. */
   async warningsOf(setup: Setup): Promise<readonly string[]> {
-    const service = this.#services.get(this.member) ?? this.service(this.member);
+    const service = this.service(this.member);
     const options = { dryRun: true, prune: false, probe: async () => {} };
     const outcome = await this.settle(service.apply(validated(setup), options, new PlainCall(thisMember)));
     return outcome === "pending" ? expect.unreachable() : (outcome.warnings ?? []);
@@ -97,7 +96,6 @@ export class Scene {
       onDisk: () => ({ setup: this.disks.get(member.id) ?? this.onDisk }),
       setup: validated(setup),
     };
-    this.#services.set(member, parts.service);
     await new StartupApply(parts).allowsClients(() => {});
     return member.state.auth.enabled;
   }

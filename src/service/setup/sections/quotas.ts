@@ -4,6 +4,7 @@ import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { QuotaLimits, QuotaTarget } from "../../../base/domain/quota";
 import { quotasMax } from "../../../state/database/named-records";
 import { quotaKind, recordNameOf } from "../../../state/quotas/quota-records";
+import type { StateMachine } from "../../../state/state-machine";
 import { BadQuota, limitEntries, quotaFields, readLimits } from "../../quotas/quota-input";
 import { quotaInputProperties } from "../../quotas/quota-shape";
 import type { Field } from "../field";
@@ -24,10 +25,18 @@ function targetOf({ prefix = "", user }: Quota): QuotaTarget {
     : { kind: "user", name: user };
 }
 
-function objectOf({ kind, name }: QuotaTarget): SetupObject {
+function objectOf({ kind, name }: QuotaTarget): Required<SetupObject> {
   return kind === "user"
     ? { kind: "userQuota", name }
     : { kind: "prefixQuota", name: Buffer.from(fromBinaryString(name)).toString() };
+}
+
+export function listedQuotas(wanted: readonly Quota[]): Required<SetupObject>[] {
+  return wanted.map((quota) => objectOf(targetOf(quota)));
+}
+
+export function storedQuotas(state: Pick<StateMachine, "quotas">): Required<SetupObject>[] {
+  return Array.from(state.quotas.all(), ({ target }) => objectOf(target));
 }
 
 function readQuota(item: Field): Quota {
