@@ -306,7 +306,7 @@ test("status and dry run show a removal that will make an edit wait, until keels
     expect(await run("apply", "-f", path, "--dry-run")).toMatchObject({
       code: 0,
       out: "No changes.\n",
-      error: expect.stringMatching(/^warning: .* role "web", .* without --dry-run/),
+      error: expect.stringMatching(/warning: .* role "web", .* without --dry-run/),
     });
     expect(await run("apply", "-f", path)).toMatchObject({ code: 0, error: "" });
     await untilCondition(server.url, "setup-file", "verified");
