@@ -22,6 +22,7 @@ import {
   retiredNoteName,
 } from "../storage/etcd-files/taken-note";
 import { takeOver, type Report, type TakeOverOptions } from "./take-over";
+import { keepData } from "../base/text/keep-data";
 
 export interface TakeOverIo {
   readonly disk: Disk;
@@ -115,7 +116,8 @@ export function refuseWipedMember({ dataDirectory, walDirectory }: TakeOverOptio
   const directories = walDirectory === undefined ? dataDirectory : `${dataDirectory} and ${walDirectory}`;
   throw new Error(
     `${member} was removed, but that does not wipe a Keelson member, whose data is stored separately. ` +
-      `To wipe the member, empty ${directories}. To keep its data, run: rm -df ${member}; touch ${member}`,
+      `To wipe the member, empty ${directories}. ${keepData}. ` +
+      `To start with its data instead, run: rm -df ${member}; touch ${member}`,
   );
 }
 

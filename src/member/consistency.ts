@@ -20,6 +20,7 @@ import type { FromMember, Uses } from "./parts";
 import type { Peers } from "./ports";
 import { json, peerMethod } from "./requests/peer-method";
 import type { StateMachine } from "../state/state-machine";
+import { keepData } from "../base/text/keep-data";
 
 /** The timeout is long enough to hash a few million key versions. */
 export const hashMethod = peerMethod(
@@ -302,8 +303,8 @@ export class Consistency {
     throw new Error(
       `this member's data differs from that of the other members at revision ${revision}, so it cannot ` +
         "serve requests. Check its disk, then start it with an empty --data-dir; without --peers, first " +
-        "remove it (keelson ctl member remove), and use --join. If this member's data is known to be correct, start it " +
-        "with --feature-gates=InitialCorruptCheck=false",
+        `remove it (keelson ctl member remove), and use --join. ${keepData}. If this member's data is known to be ` +
+        "correct, start it with --feature-gates=InitialCorruptCheck=false",
     );
   }
 

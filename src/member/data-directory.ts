@@ -41,6 +41,7 @@ import { type JoinPlan, readJoinPlan, writeJoinPlan } from "./membership/join-pl
 import type { MemberEvents, MemberOptions } from "./options";
 import type { Ports } from "./ports";
 import type { Disk } from "../base/ports";
+import { keepData } from "../base/text/keep-data";
 
 interface DataDirectoryOptions extends MemberOptions {
   /** Logs a startup message, for example how long it took to rebuild the key index. */
@@ -161,7 +162,7 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     if (!wasEmptied) throw error;
     throw new MissingDatabaseError(
       `${options.dataDirectory} has no database and no key ring, but ${logDirectory} contains an encrypted Raft log. ` +
-        "Check --data-dir, or empty both directories and add this member to the cluster again",
+        `Check --data-dir, or empty both directories and add this member to the cluster again. ${keepData}`,
     );
   });
   assert(found !== undefined, "the log was opened without reading its state");
@@ -204,7 +205,7 @@ async function completeOpening(
     if (begun !== wanted) {
       throw new Error(
         `the data directory ${options.dataDirectory} was initialized for ${begun}, but --initial-cluster ` +
-          `specifies ${wanted}; start with the original flags, or with an empty --data-dir`,
+          `specifies ${wanted}; start with the original flags, or with an empty --data-dir. ${keepData}`,
       );
     }
     await log.append(first);
@@ -237,8 +238,8 @@ export function removedMemberError(memberId: MemberId, { dataDirectory, logDirec
     `the member has been permanently removed from the cluster, and its ID (${hexId(memberId)}) cannot ` +
       `be reused. To add this machine again, empty ${directories} (deleting a member folder is not ` +
       "enough). Then start with --join, or run keelson ctl member add and start with " +
-      "--initial-cluster-state=existing. If another member was started with --force-new-cluster, keep a copy of " +
-      "this data, which may have writes that it lacks. If that was a mistake, stop that member and restart this one",
+      `--initial-cluster-state=existing. ${keepData}. If another member was started with --force-new-cluster ` +
+      "by mistake, stop that member and restart this one",
   );
 }
 

@@ -6,6 +6,7 @@ import { withKeys } from "../state/database/sealer";
 import first from "../state/database/migrations/0000_first.sql" with { type: "text" };
 import idempotencyAndTime from "../state/database/migrations/0001_idempotency-and-time.sql" with { type: "text" };
 import { connect } from "./connection";
+import { keepData } from "../base/text/keep-data";
 
 /** The application id that marks an SQLite file as Keelson's ("Keel"). */
 const applicationId = 0x4b65656c;
@@ -94,7 +95,7 @@ export function adoptStateDatabase(database: Database, path: string): Database {
     }
     throw new StateDatabaseError(
       `the state database ${path} cannot be opened: ${error.message}; if the disk is healthy, restore ` +
-        "this member from a snapshot or add it to the cluster again",
+        `this member from a snapshot or add it to the cluster again. ${keepData}`,
       { cause: error },
     );
   }

@@ -10,7 +10,7 @@ const wordsBySubject = {
   benchmark: "bench",
   bootstrap: `bootstrap managed membership src/server/waiting-apis force-new-cluster compat/addresses compat/join
     compat/moved compat/three split-clusters forked-history quorum-guards recovered-cluster rolled-back-volumes
-    rolling member-changes deploy/machines/`,
+    rolling member-changes keep-data deploy/machines/`,
   commands: "src/command/ test/terminal/ test/parity/ -commands etcdctl compat/inspect",
   compiler: "test/compiler/",
   conformance: "test/conformance/ test/applications/",

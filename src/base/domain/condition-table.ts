@@ -283,9 +283,17 @@ export const conditionTable = {
   /** Warning: a background job is paused on a member that runs release 0.4.0. */
   jobs: { title: "Background jobs", page: members, remedy: "Check the member's log." },
   /** The database of a stopped member is damaged. Only doctor checks this. */
-  database: { title: "Database", page: troubleshooting, remedy: "Replace the member." },
+  database: {
+    title: "Database",
+    page: troubleshooting,
+    remedy: "Keep a copy of its data directory and replace the member.",
+  },
   /** The Raft log of a stopped member is missing or damaged. Only doctor checks this. */
-  log: { title: "Raft log", page: troubleshooting, remedy: "Replace the member." },
+  log: {
+    title: "Raft log",
+    page: troubleshooting,
+    remedy: "Keep a copy of its data directory and replace the member.",
+  },
 } as const satisfies Record<string, ConditionEntry>;
 
 export type ConditionName = keyof typeof conditionTable;

@@ -11,6 +11,7 @@ import type { NodeOptions } from "./io";
 import type { Hello, LogEnd } from "./messages";
 import type { PeerSurvey } from "./survey";
 import type { VolumeNote } from "./volume";
+import { keepData } from "../../base/text/keep-data";
 
 export interface JoiningFacts {
   readonly options: NodeOptions;
@@ -52,7 +53,7 @@ function ownCluster(
   if (members.length === 0) {
     return otherCluster(
       `the volume belongs to cluster ${clusterId}, but --peers resolves to cluster ${clustersOf(running)}; fix ` +
-        `--peers, or empty ${options.dataDirectory} to join that cluster`,
+        `--peers, or empty ${options.dataDirectory} to join that cluster. ${keepData}`,
     );
   }
   return splitAmong(members) ?? members;
@@ -76,7 +77,7 @@ function splitAmong(members: readonly RunningPeer[]): Waiting | undefined {
   if (leaders.some(({ forkId }) => forkId !== leaders[0]!.forkId)) {
     return otherCluster(
       `a forced recovery has split the cluster, which has leaders at ${urlsOf(leaders)}; ` +
-        "stop the members of one side and empty their data directories and any --wal-dir",
+        `stop the members of one side and empty their data directories and any --wal-dir. ${keepData}`,
     );
   }
   const twins = members.filter((one) => members.some((other) => areTwins(one, other)));

@@ -53,6 +53,7 @@ import { Supervision } from "./supervision";
 import { removed } from "./supervision-rules";
 import { announceMs, Contacts, type PeerSurvey } from "./survey";
 import { newVolumeId, Volume, type VolumeNote } from "./volume";
+import { keepData } from "../../base/text/keep-data";
 
 /** Overrides for the options of the member. Its log exists, so it never founds or joins by itself. */
 export type ManagedStart = Required<Pick<MemberOptions, "managed" | "initialClusterState">>;
@@ -341,7 +342,8 @@ export class ManagedNode {
     if (volume.hasDatabase() && mayHaveLogElsewhere(volume.note, options)) {
       const message =
         `${options.dataDirectory} contains a database, but its Raft log is not in ${logDirectory}; start ` +
-        `the member with its previous --wal-dir, move the log's files there, or empty the data directory. ${this.#lostLogAdvice()}`;
+        `the member with its previous --wal-dir, move the log's files there, or empty the data directory. ` +
+        `${keepData}. ${this.#lostLogAdvice()}`;
       return { reason: "configuration", message };
     }
     const waiting = await this.#find(step.reason);
@@ -543,7 +545,7 @@ export class ManagedNode {
     const restoredData = restoredDataOf(formation);
     removeJoinPlan(dataDirectory, disk);
     if (restoredData !== undefined) {
-      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory and any --wal-dir`;
+      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory and any --wal-dir. ${keepData}`;
       if (!(await foundRestored(restoredData, founding, this.#volume, this.#io)))
         return { reason: "configuration", message };
     } else if (restore === undefined)

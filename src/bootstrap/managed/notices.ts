@@ -1,6 +1,7 @@
 /** Decides which problems a running member reports to the operator, because it cannot fix them itself. */
 import { bytesOf, written } from "../../base/text/format";
 import type { Waiting } from "../../member/managed/protocol";
+import { keepData } from "../../base/text/keep-data";
 
 export interface NoticeFacts {
   readonly name: string;
@@ -34,7 +35,7 @@ const split = (name: string): Waiting => ({
   member: name,
   message:
     `${name} runs as a separate cluster since a forced recovery; stop it, save any writes that it has ` +
-    "accepted, empty its data directory and any --wal-dir, and start it without --force-new-cluster-on",
+    `accepted, empty its data directory and any --wal-dir, and start it without --force-new-cluster-on. ${keepData}`,
 });
 
 const kept = (name: string, folders: readonly string[]): Waiting => ({

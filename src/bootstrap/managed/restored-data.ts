@@ -10,6 +10,7 @@ import { isDamagedData } from "./damage";
 import type { NodeIo, NodeOptions } from "./io";
 import type { Formation, Hello } from "./messages";
 import type { Volume } from "./volume";
+import { keepData } from "../../base/text/keep-data";
 
 /** Takes the place of a backup destination in a formation. The restore point is then the fingerprint. */
 export const offlineSource = "snapshot restore";
@@ -81,9 +82,9 @@ export function restoreConflict(
     .join(", ");
   const message = others.every(({ restoredData }) => restoredData !== undefined)
     ? `a different snapshot, or different flags, were used to restore ${names}; restore the same snapshot on all ` +
-      "members, or empty the data directories and any --wal-dir of those that have the wrong one"
-    : `there is data of another cluster on ${names}; to join that cluster, empty ${dataDirectory}. To use the ` +
-      "snapshot instead, stop all members and restore it on each";
+      `members, or empty the data directories and any --wal-dir of those that have the wrong one. ${keepData}`
+    : `there is data of another cluster on ${names}; to join that cluster, empty ${dataDirectory}. ` +
+      `${keepData}. To use the snapshot instead, stop all members and restore it on each`;
   return { reason: "other-cluster", message };
 }
 

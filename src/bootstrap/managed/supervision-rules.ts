@@ -11,6 +11,7 @@ import type { ManagedRecord } from "../../state/managed-record";
 import type { Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
 import type { VolumeNote } from "./volume";
+import { keepData } from "../../base/text/keep-data";
 
 export const removed: Trouble = { cause: "removed", reason: "it was removed from the cluster" };
 
@@ -138,7 +139,7 @@ const otherCluster = (own: string, other: string): Waiting => ({
   reason: "other-cluster",
   message:
     `this member's data belongs to cluster ${own}, but --peers resolves to cluster ${other}; fix ` +
-    "--peers, or empty the data directory and any --wal-dir to join that cluster",
+    `--peers, or empty the data directory and any --wal-dir to join that cluster. ${keepData}`,
 });
 
 /**

@@ -165,7 +165,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The members of {{ $labels.job }} have inconsistent data.
-          description: Writes are rejected. Find the member that differs with keelson ctl endpoint hashkv --cluster, and replace it.
+          description: Writes are rejected. Find the member that differs with keelson ctl endpoint hashkv --cluster, keep a copy of its data directory, and replace it.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsondatacorrupt
 
       - alert: KeelsonDatabaseDamaged
@@ -175,7 +175,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The database of {{ $labels.instance }} is damaged.
-          description: It has not been repaired automatically. Check the disk, then replace the member.
+          description: It has not been repaired automatically. Check the disk, keep a copy of the data directory, and replace the member.
           runbook_url: https://127.0.0.1:2379/ui/help/alerts#keelsondatabasedamaged
 
   - name: keelson-quotas

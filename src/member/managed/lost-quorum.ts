@@ -3,8 +3,9 @@ import { isMajority } from "../../base/domain/majority";
 import { publicText } from "../../base/text/public-text";
 import { compareNames } from "./facts";
 import type { IdlePeer, Waiting } from "./protocol";
+import { keepData } from "../../base/text/keep-data";
 
-const recovery = publicText`If most members have lost their data, the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or empty all data directories and any --wal-dir, and use --restore-from`;
+const recovery = publicText`If most members have lost their data, the cluster is not repaired automatically: set --force-new-cluster-on to one intact member, or empty all data directories and any --wal-dir, and use --restore-from. ${keepData}`;
 const startOthers = publicText`this member cannot reach a leader; start the members that are down`;
 
 export const membersDown = {

@@ -12,6 +12,7 @@ import type { Disk } from "../../base/ports";
 import { messageOf } from "../../base/errors";
 import { readWholeFile, writeWholeFile } from "../../storage/whole-files";
 import { HexId } from "../requests/peer-json";
+import { keepData } from "../../base/text/keep-data";
 
 export interface JoinPlan {
   readonly clusterId: ClusterId;
@@ -49,7 +50,7 @@ export function readJoinPlan(dataDirectory: string, disk: Disk): JoinPlan | unde
   } catch (error) {
     throw new Error(
       `cannot read ${path} (${messageOf(error)}). If this member has served requests before, delete the ` +
-        "file. Otherwise remove the member from the cluster, empty its data directory and any --wal-dir, and join again",
+        `file. Otherwise remove the member from the cluster, empty its data directory and any --wal-dir, and join again. ${keepData}`,
       { cause: error },
     );
   }

@@ -15,6 +15,7 @@ import { StateMachine } from "../../state/state-machine";
 import type { RecoveredLog } from "../../storage/wal/types";
 import type { Ports } from "../ports";
 import type { Clock, Disk, DiskFile } from "../../base/ports";
+import { keepData } from "../../base/text/keep-data";
 
 const folderPattern = /^state-([1-9]\d*)$/;
 export const databaseName = "state.db";
@@ -93,7 +94,7 @@ export function openGeneration(
     throw new MissingDatabaseError(
       `${found} in ${dataDirectory}, but the log no longer contains the entries up to ${needed}: restore ` +
         "the deleted files, or remove this member from the cluster and add it again with an empty " +
-        "--data-dir",
+        `--data-dir. ${keepData}`,
     );
   }
   const path = databasePathOf(dataDirectory, firstGeneration);

@@ -10,6 +10,7 @@ import { LostEntriesError } from "../../consensus/lost-entries";
 import { keyRingFileName, UnreadableRingError } from "../../storage/encryption/ring-file";
 import { DatabaseJobError } from "../../storage/jobs/job-thread";
 import { LogDamagedError, LogFailedError } from "../../storage/wal/errors";
+import { keepData } from "../../base/text/keep-data";
 
 type Directories = Pick<ServerOptions, "dataDirectory" | "walDirectory">;
 
@@ -19,8 +20,8 @@ export interface ExitReason {
 }
 
 const orRestore = "or, in a single-member cluster, restore a backup with --restore-from";
-const replaceMember = `remove this member from the cluster and add it again with an empty data directory, ${orRestore}`;
-const repairMember = `start this member with an empty data directory, ${orRestore}`;
+const replaceMember = `remove this member from the cluster and add it again with an empty data directory, ${orRestore}. ${keepData}`;
+const repairMember = `start this member with an empty data directory, ${orRestore}. ${keepData}`;
 const failedDisk = (replace: string): string =>
   `check the disk and the kernel log, then restart the member; if it fails again, ${replace}`;
 const damagedFile = (replace: string): string => `check the disk, then ${replace}`;

@@ -21,6 +21,7 @@ import { choiceCodec } from "./choice";
 import { runRecoveryJob } from "./recovery-thread";
 import type { RecoveryTask } from "./recovery-worker";
 import { mayResume, retryDelayMs } from "./retry-rules";
+import { keepData } from "../../base/text/keep-data";
 
 const progressIntervalMs = 2_000;
 const grownArchive =
@@ -135,7 +136,7 @@ export class Restorer implements RestoreHook {
       throw new BackupError(
         error.kind,
         `${error.message.split(";")[0]}; every member requires the same files and the same release. If the ` +
-          "files are lost, empty the data directories and any --wal-dir of the waiting members and restart them",
+          `files are lost, empty the data directories and any --wal-dir of the waiting members and restart them. ${keepData}`,
       );
     }
     if (this.#isTest) return;

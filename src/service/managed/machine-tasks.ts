@@ -17,6 +17,7 @@ import {
   ownFlagsElsewhere,
   valueOf,
 } from "./new-members";
+import { keepData } from "../../base/text/keep-data";
 
 export interface MachineTask {
   readonly text: string;
@@ -105,7 +106,7 @@ export function finishTasks(
     const paths = isService ? `, by default in \`${serviceDataDirectory}\` and \`/etc/keelson\`` : "";
     const key = valueOf(settings, "encryption-key-file") ? ", and its master key file" : "";
     tasks.push({
-      text: `Erase the data, secrets and settings on ${removed}${paths}${key}.`,
+      text: `Erase the data, secrets and settings on ${removed}${paths}${key}. If it was unreachable or fenced, first keep a copy of its data.`,
     });
     if (usesDns)
       tasks.push({ text: `Delete ${removed} from the DNS records of ${valueOf(settings, "peers")}.` });
@@ -172,7 +173,7 @@ function onNewMachine(cluster: Cluster, chosen: string | undefined, isRepair: bo
   ];
   const notes = [
     isRepair &&
-      `Stop the old ${name} if it is still running. If you reuse its machine, empty its data directory.`,
+      `Stop the old ${name} if it is still running. If you reuse its machine, empty its data directory. ${keepData}.`,
     `Install the same version of \`keelson\` on ${name}. The members must be able to reach ${url === undefined ? "its peer port" : `\`${url}\``}.`,
     `If backups use a mounted directory or credentials from the environment, provide them on ${name} too.`,
     isService && "If sudo does not find `keelson`, as on RHEL, use its full path.",
@@ -240,7 +241,7 @@ function inCompose(cluster: Cluster, names: readonly string[], isRepair: boolean
   const service = services.join(" ");
   const start = { text: "Start the container:", command: `docker compose up -d ${service}` };
   if (isRepair) {
-    const text = "Remove the container, and then delete its data volume with `docker volume rm`:";
+    const text = `${keepData}. Remove the container, and then delete its data volume with \`docker volume rm\`:`;
     return [{ text, command: `docker compose rm --stop --force ${service}` }, start];
   }
   const flags = `\`--peers=${peersOf(cluster, ...names.map((name) => peerUrlFor(name, cluster)))}\` and \`--cluster-size=${cluster.size}\``;

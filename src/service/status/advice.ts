@@ -4,6 +4,7 @@
  */
 import { shellQuoted } from "../../base/text/shell-words";
 import type { Setting } from "./settings";
+import { keepData } from "../../base/text/keep-data";
 
 /**
  * All but "static" run in managed mode. "systemd" and "helm" are the setups of `keelson init`, and "kubernetes" is a
@@ -111,20 +112,22 @@ export function oddSizeAdvice(deployment: Deployment): string {
 
 export function replaceAdvice(deployment: Deployment, who: string): string {
   if (deployment === "static")
-    return `Remove ${who} and rejoin it with an empty data directory (and --wal-dir, if set).`;
-  if (hasPods(deployment)) return `Delete the PersistentVolumeClaim and the pod of ${who}.`;
-  return `Stop ${who}, empty its data directory, and start it again.`;
+    return `Remove ${who} and rejoin it with an empty data directory (and --wal-dir, if set). ${keepData}.`;
+  if (hasPods(deployment)) return `Delete the PersistentVolumeClaim and the pod of ${who}. ${keepData}.`;
+  return `Stop ${who}, empty its data directory, and start it again. ${keepData}.`;
 }
 
 /** For a cluster in which no member has usable data. */
 export function totalLossAdvice(deployment: Deployment): string {
-  const emptying = hasPods(deployment)
-    ? "delete all PersistentVolumeClaims and pods"
-    : `empty all data directories and any ${deployment === "systemd" ? variableOf("wal-dir") : "--wal-dir"}`;
+  const walDirectory = deployment === "systemd" ? variableOf("wal-dir") : "--wal-dir";
   // Without --peers, --restore-from restores only one member.
-  return deployment === "static"
-    ? `${emptying}, and restore a backup on one member with --restore-from`
-    : `${emptying}, and restore a backup with ${settingName(deployment, "restore-from")}`;
+  const restoring =
+    deployment === "static"
+      ? "restore a backup on one member with --restore-from"
+      : `restore a backup with ${settingName(deployment, "restore-from")}`;
+  return hasPods(deployment)
+    ? `delete all PersistentVolumeClaims and pods, and ${restoring}. ${keepData}`
+    : `empty all data directories and any ${walDirectory}, and ${restoring}. ${keepData}`;
 }
 
 /** For a cluster that has lost its quorum for good. `survivor` is the member that gives the advice. */

@@ -1,4 +1,5 @@
 /** The error for stored data that differ from what was written. */
+import { keepData } from "../../base/text/keep-data";
 
 /** Database rows are altered, missing or inconsistent. The message names the damage and says what to do. */
 export class DamagedStateError extends Error {
@@ -7,7 +8,7 @@ export class DamagedStateError extends Error {
   constructor(readonly what: string) {
     super(
       `the state database is damaged: ${what}. No damaged data was returned to clients. Check the disk, ` +
-        "then remove this member and add it again, or restore a backup with --restore-from if it is the only one",
+        `then remove this member and add it again, or restore a backup with --restore-from if it is the only one. ${keepData}`,
     );
   }
 }

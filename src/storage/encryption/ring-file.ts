@@ -8,6 +8,7 @@ import { messageOf } from "../../base/errors";
 import type { Disk } from "../../base/ports";
 import { readWholeFile, writeWholeFile } from "../whole-files";
 import type { WrappedKey } from "./master-key";
+import { keepData } from "../../base/text/keep-data";
 
 export const keyRingFileName = "keyring.json";
 /**
@@ -87,7 +88,7 @@ export class UnreadableRingError extends EncryptionKeyError {}
 export function unreadableRing(directory: string, reason: string): EncryptionKeyError {
   return new UnreadableRingError(
     `cannot read the key ring ${join(directory, keyRingFileName)}: ${reason}. The data cannot be decrypted without it: ` +
-      "fix the file, or replace this member with one that has an empty data directory",
+      `fix the file, or replace this member with one that has an empty data directory. ${keepData}`,
   );
 }
 

@@ -1,4 +1,5 @@
 /** The errors of the Raft log. Each class calls for a different reaction from the member. */
+import { keepData } from "../../base/text/keep-data";
 
 /**
  * Data on disk was lost or changed, or the log ends too early. The member refuses to start: if it has lost entries
@@ -23,7 +24,7 @@ export class LogDamagedError extends Error {
 const replaceAdvice =
   "Do not delete individual files, because acknowledged writes would be lost. In a cluster, remove " +
   "this member and add it again with an empty data directory. If this is the only member, restore a " +
-  "backup with --restore-from";
+  `backup with --restore-from. ${keepData}`;
 
 /** The log's format is too new for this build to read. */
 export class LogVersionError extends Error {

@@ -49,9 +49,9 @@ import {
 import { isCompactedByRestore } from "../../../service/status/restored-history";
 import { connect } from "../../../storage/connection";
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
+import { keepData } from "../../../base/text/keep-data";
 
-const replaceFix =
-  "If the other members are healthy, remove this member and rejoin it with an empty data directory. Otherwise, restore a backup with --restore-from.";
+const replaceFix = `If the other members are healthy, remove this member and rejoin it with an empty data directory. Otherwise, restore a backup with --restore-from. ${keepData}.`;
 const repairFix =
   "Start the member: it is repaired automatically if the other members have a quorum. Otherwise, run keelson status.";
 const newerFix = "Use the newer Keelson version that wrote this directory.";
@@ -176,7 +176,7 @@ async function examineState(
           isManaged(dataDirectory)
             ? "Start the member: it rejoins automatically if the cluster is below its intended size. To change " +
                 "the size, use keelson scale."
-            : "Rejoin with --join and an empty data directory.",
+            : `Rejoin with --join and an empty data directory. ${keepData}.`,
         )
       : voters === 0
         ? notChecked("quorum", "The database does not list any members yet.")
