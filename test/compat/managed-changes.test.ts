@@ -1,5 +1,6 @@
 /** Members are added and removed while flags from earlier days are still set. */
 import { afterEach, expect, test } from "bun:test";
+import type { MembershipPreviewJson } from "../../src/rest/operations/cluster";
 import type { ManagedJson } from "../../src/rest/operations/managed";
 import type { ClusterMember } from "../tools/cluster";
 import { type ManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
@@ -40,6 +41,22 @@ test("ctl member remove warns that the member rejoins, and names the command tha
   await cluster.launch(m3);
   await waitsWith(m3, "m3 was removed by an operator");
   await cluster.voters([m1, m2]);
+});
+
+test("REST warns that a removed member rejoins, in the dry run, the response and the OpenAPI document", async () => {
+  cluster = await startManagedCluster({ size: 3 });
+  const [m1] = cluster.members as Three;
+  const api = `${m1.clientUrl}/api/v1`;
+  const remove = async (query = "") =>
+    (await (await fetch(`${api}/members/m3${query}`, { method: "DELETE" })).json()) as MembershipPreviewJson;
+  const warnings = [expect.stringMatching(/m3 rejoins .* DELETE \/api\/v1\/managed\/members\/m3/)];
+  const { m3: id } = await cluster.voters();
+  expect(await remove("?dryRun=true")).toMatchObject({ dryRun: true, warnings });
+  await until("the removal is allowed", async () => (await remove("?dryRun=true")).refusal === undefined);
+  expect(await remove()).toMatchObject({ members: { length: 2 }, warnings });
+  await until("m3 has rejoined", async () => ![id, undefined].includes((await cluster.voters())["m3"]));
+  const document = await (await fetch(`${api}/openapi.json`)).text();
+  expect(document).toContain("In managed mode, a running member rejoins");
 });
 
 test("a forced member that is removed and added again rejoins, although the flag is still set", async () => {

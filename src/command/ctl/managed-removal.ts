@@ -1,8 +1,8 @@
 /** The warning of `member remove` in a managed cluster, which repairs a removed member instead of keeping it out. */
 import { membersCalled } from "../../base/domain/member-names";
-import { shellQuoted } from "../../base/text/shell-words";
 import type { MemberListJson } from "../../rest/operations/cluster";
 import type { ManagedJson } from "../../rest/operations/managed";
+import { keepOutCommand, rejoinText } from "../../service/managed/rejoin";
 import { safe } from "../inspect/screen";
 import { getJson, restOnlyClientOf } from "./rest";
 import type { Session } from "./session";
@@ -14,8 +14,7 @@ export async function rejoinWarning(session: Session, text: string): Promise<str
   if (members === undefined) return undefined;
   const name = membersCalled(members, text)[0]?.name;
   return safe(
-    `the cluster is in managed mode, so ${name || "the member"} rejoins whenever it is running. To keep it out, ` +
-      `run: keelson managed remove ${name ? shellQuoted(name) : "NAME"}`,
+    `the cluster is in managed mode, so ${rejoinText(name)}. To keep it out, run: ${keepOutCommand(name)}`,
   );
 }
 

@@ -90,8 +90,8 @@ const memberCommands: Commands = {
     run: members("update"),
   },
   remove: {
-    summary: "remove a member permanently",
-    details: "In managed mode, a running member rejoins.",
+    summary: "remove a member",
+    details: "Its ID is never reused. In managed mode, a running member rejoins with a new ID.",
     ...aMember,
     examples: ["% db-3 --dry-run", ...aMember.examples],
     flags: previewFlags,

@@ -406,7 +406,8 @@ const doRemoveMember: Action = {
       };
     }
     const command = memberCommand(request, "remove", shown);
-    const rejoins = services.managed.nameOf(shown.id) === undefined ? "" : ", but rejoins if it is running";
+    const warning = services.managed.rejoinWarning(shown.id);
+    const rejoins = warning === undefined ? "" : ", but rejoins if it is running";
     const removal = create(MemberRemoveRequestSchema, { ID: idOf(shown) });
     const { members } = await services.cluster.memberRemove(removal);
     return succeeded("/ui/members", `${name} was removed${rejoins}. ${votersNow(members)}`, command);

@@ -36,7 +36,10 @@ const MemberShape = named("Member", {
   learner: Type.Boolean(),
   leader: Type.Boolean(),
 });
-const MemberList = named("MemberList", { members: Type.Array(MemberShape) });
+const removalWarnings = field.optionalTexts(
+  "Only for a removal in managed mode, if the member will rejoin. Explains how to keep it out.",
+);
+const MemberList = named("MemberList", { members: Type.Array(MemberShape), warnings: removalWarnings });
 export type MemberListJson = Static<typeof MemberList>;
 export const Quorum = named("Quorum", {
   voters: Type.Array(Type.String()),
@@ -50,6 +53,7 @@ const MembershipPreview = named("MembershipPreview", {
   after: Quorum,
   needed: field.texts("If the change leaves no fault tolerance, the members that must all remain reachable."),
   problems: field.texts("Problems that the change is expected to cause."),
+  warnings: removalWarnings,
   refusal: Type.Optional(
     named(
       "MembershipRefusal",
@@ -91,13 +95,23 @@ function memberJson({ ID, name, peerURLs, clientURLs, isLearner }: Member, leade
   };
 }
 
-async function membersAnswer({ maintenance }: ApiServices, members: readonly Member[]): Promise<Answer> {
+type Warned = Pick<MemberListJson, "warnings">;
+
+async function membersAnswer(
+  { maintenance }: ApiServices,
+  members: readonly Member[],
+  more: Warned = {},
+): Promise<Answer> {
   const { leader } = await maintenance.status();
-  return json(200, { members: members.map((member) => memberJson(member, leader)) });
+  return json(200, { members: members.map((member) => memberJson(member, leader)), ...more });
 }
 
-async function previewed({ overview }: ApiServices, change: PlannedChange): Promise<Answer> {
-  return json(200, { dryRun: true, ...(await overview.preview(change)) });
+async function previewed(
+  { overview }: ApiServices,
+  change: PlannedChange,
+  more: Warned = {},
+): Promise<Answer> {
+  return json(200, { dryRun: true, ...(await overview.preview(change)), ...more });
 }
 
 export const firstMember = { given: { id: { operation: "listMembers", at: ["members", 0, "id"] } } } as const;
@@ -268,8 +282,10 @@ export const clusterOperations: readonly Operation[] = [
     path: "/members/{id}",
     summary: "Remove a member",
     description:
-      "Removal is permanent, and the member ID is never reused. If the request may be retried, specify " +
-      "the member by ID, because a replacement member can have the same name.",
+      "In managed mode, a running member rejoins with a new ID, and the response has a warning. To keep it " +
+      "out, use `DELETE /managed/members/{name}`. In other clusters, the member stays out. Its ID is never " +
+      "reused. If the request may be retried, specify the member by ID, because a replacement member can " +
+      "have the same name.",
     rules: rulesOf(Cluster.method.memberRemove),
     answers: { 200: previewAnswer },
     examples: [
@@ -280,12 +296,15 @@ export const clusterOperations: readonly Operation[] = [
     ],
     async handle(request, services) {
       const ID = memberIdOf(services, request.path.id);
-      if (request.query.dryRun === true) return previewed(services, { kind: "remove", id: ID });
+      // After the removal, the member's name is no longer known.
+      const warning = services.managed.rejoinWarning(hex16(ID));
+      const warned = warning === undefined ? {} : { warnings: [warning] };
+      if (request.query.dryRun === true) return previewed(services, { kind: "remove", id: ID }, warned);
       const removed = await services.cluster.memberRemove(
         create(MemberRemoveRequestSchema, { ID }),
         request.call(),
       );
-      return membersAnswer(services, removed.members);
+      return membersAnswer(services, removed.members, warned);
     },
   }),
   operation({

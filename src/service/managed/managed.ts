@@ -4,7 +4,7 @@ import { refuse, succeeds } from "../../base/errors";
 import { namedMembersLevel } from "../../base/feature-level";
 import { hex16, noMember } from "../../base/ids";
 import { shellQuoted } from "../../base/text/shell-words";
-import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
+import { awaitedNames, type Facts, placesOf, surplusOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { deploymentOf, hasPods } from "../status/advice";
@@ -22,6 +22,7 @@ import {
   type ScalePlan,
   waitText,
 } from "./state";
+import { keepOutCommand, rejoinText } from "./rejoin";
 
 /** How long a read waits for the leader's confirmation. */
 const confirmMs = 1_500;
@@ -97,6 +98,16 @@ export class ManagedService {
   nameOf(id: string): string | undefined {
     if (recordOf(this.member) === undefined) return undefined;
     return placesOf(this.#facts()).find(({ member }) => member && hex16(member.ID) === id)?.name || undefined;
+  }
+
+  /** For a removal by id, which leaves the member's place open. Undefined if the member has no place, or is leaving it. */
+  rejoinWarning(id: string): string | undefined {
+    const name = this.nameOf(id);
+    if (name === undefined || surplusOf(this.#facts()).some((place) => place.name === name)) return undefined;
+    const remedy = this.canChooseMembers
+      ? `To keep it out, run \`${keepOutCommand(name)}\`, or send DELETE /api/v1/managed/members/${encodeURIComponent(name)}.`
+      : "To shrink the cluster, scale it down instead.";
+    return `The cluster is in managed mode, so ${rejoinText(name)}. ${remedy}`;
   }
 
   nameProblem(name: string): string | undefined {
