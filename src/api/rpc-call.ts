@@ -14,6 +14,7 @@ import type { Deadlines } from "./deadlines";
 import type { LeaderWatch } from "./leader-watch";
 import type { BoundMethod, Method } from "./methods";
 import type { GrpcObserver, HandledCall } from "./observer";
+import { onlyReads } from "./reads";
 
 /** What all calls of one server share. */
 export interface RpcCore {
@@ -188,13 +189,14 @@ export abstract class RpcCall<Core extends RpcCore> extends Cancelable implement
   }
 
   /**
-   * Throws if the response of a unary call must not be buffered. Only a Range is sure to have changed nothing. Other
-   * calls are refused before they run, but pipelined ones are all admitted before the first response is counted.
+   * Throws if the response of a unary call must not be buffered. Writes are refused before they run, but
+   * pipelined ones are all admitted before the first response is counted, so they may have been applied.
    */
   protected checkResponse(bytes: number): void {
     if (this.method === KV.method.range) {
       if (!this.mayBuffer(bytes, bytes >= bulkBytesMin)) throw refuse("overloaded");
-    } else if (bytes > smallResponseBytesMax && !this.mayBuffer(0)) throw refuse("responseUnread");
+    } else if (bytes > smallResponseBytesMax && !this.mayBuffer(0))
+      throw refuse(onlyReads(this.method, this.handled?.request) ? "overloaded" : "responseUnread");
   }
 
   /** Counts a response as unread until the returned function is called. */

@@ -1,9 +1,10 @@
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
-import { create } from "@bufbuild/protobuf";
+import { create, toBinary } from "@bufbuild/protobuf";
 import { connect } from "node:http2";
 import fc from "fast-check";
 import {
   RangeResponseSchema,
+  TxnRequestSchema,
   type WatchRequestSchema,
   type WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
@@ -182,9 +183,19 @@ describe("hostile clients", () => {
     await own.close();
   });
 
-  for (const [kind, path, refusal] of [
+  const txnPath = "/etcdserverpb.KV/Txn";
+  const get = { request: { case: "requestRange", value: {} } } as const;
+  const put = { request: { case: "requestPut", value: {} } } as const;
+  const nested = (op: typeof get | typeof put) => {
+    const success = [get, { request: { case: "requestTxn", value: { failure: [op] } } } as const];
+    return Buffer.from(toBinary(TxnRequestSchema, create(TxnRequestSchema, { success: [...success] })));
+  };
+  for (const [kind, path, refusal, request = Buffer.alloc(0)] of [
     ["ranges", rangePath, "etcdserver: too many requests"],
     ["pipelined writes", "/etcdserverpb.KV/Put", "the request was applied, but its response was dropped"],
+    ["read-only transactions", txnPath, "etcdserver: too many requests", nested(get)],
+    ["transactions that write", txnPath, "the request was applied", nested(put)],
+    ["lists of leases", "/etcdserverpb.Lease/LeaseLeases", "etcdserver: too many requests"],
     ["streams", "/etcdserverpb.Watch/Watch", "too many responses are unread"],
   ] as const) {
     test(`unread responses of ${kind} are bounded whatever their size, and keep-alives still work`, async () => {
@@ -200,9 +211,12 @@ describe("hostile clients", () => {
       };
       const own = await start({
         methods: bindMethods({
-          kv: { range: answer, put: answer },
+          kv: { range: answer, put: answer, txn: answer },
           watch: { watch: async (stream) => void stream.send(await answer()) },
-          lease: { leaseKeepAlive: async (stream) => void stream.send(new EncodedMessage([])) },
+          lease: {
+            leaseLeases: answer,
+            leaseKeepAlive: async (stream) => void stream.send(new EncodedMessage([])),
+          },
         }),
         responses,
       });
@@ -214,7 +228,7 @@ describe("hostile clients", () => {
           const stream = deaf.request(grpcHeaders(askedPath));
           stream.on("error", () => {});
           stream.on("response", (headers) => resolve(headers["grpc-message"] as string | undefined));
-          stream.end(message(Buffer.alloc(0)));
+          stream.end(message(askedPath === path ? request : Buffer.alloc(0)));
         });
       for (const text of await Promise.all(Array.from({ length: 20 }, () => ask(path))))
         if (text !== undefined) messages.push(text);
