@@ -137,11 +137,15 @@ export const refusals = {
     "keelson: response is too large (limit: 256 MiB, or 16 MiB with an idempotency key): " +
       "split the request, set a limit on its ranges, or omit prev_kv",
   ),
+  responseExceedsMemory: resourceExhausted(
+    "keelson: response is too large (limit: a tenth of the member's memory): " +
+      "split the request, set a limit on its ranges, or omit prev_kv",
+  ),
   scanTooLarge: resourceExhausted(
     "keelson: transaction scans too much data (limit: 2 GiB): use fewer or narrower ranges and comparisons",
   ),
   responseDropped: resourceExhausted(
-    "keelson: the request was applied, but its response is too large (limit: 256 MiB): do not repeat it",
+    "keelson: the request was applied, but its response is too large (limit: 256 MiB, or a tenth of the member's memory): do not repeat it",
   ),
   /** The next two errors are for clients that leave too many responses unread (`byte-budget.ts`). */
   responseUnread: resourceExhausted(

@@ -85,6 +85,11 @@ export const txnScanBytesMax = 2 * 1024 ** 3;
 /** The largest response of a single range, if no other large range is being read: half of the memory. */
 export const loneRangeBytesMax = Math.floor(process.constrainedMemory() / 2);
 /**
+ * The largest response to a transaction or range delete that this member builds. That takes up to five times its size.
+ * Members differ in it, so it must never decide the effect of a command.
+ */
+export const builtTxnBytesMax = Math.floor(loneRangeBytesMax / 5);
+/**
  * A memory limit for responses, summed over all clients. It applies separately to the large ranges that are being built,
  * and to all responses that clients have not read yet (`byte-budget.ts`).
  */

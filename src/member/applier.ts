@@ -65,6 +65,7 @@ interface ApplierParts {
   readonly host: ApplierHost;
   readonly observer: ApplyObserver | undefined;
   readonly warningApplyMs: number;
+  readonly builtTxnBytesMax: number | undefined;
   /**
    * This member's id, and the random id of this process run. Request ids contain both, so a follower can
    * recognise its own proposals among the leader's entries.
@@ -158,7 +159,14 @@ export class Applier {
     const { entry, command, proposal } = work;
     return this.#finish(
       work,
-      this.parts.state.apply(entry.index, entry.term, command, proposal !== undefined, entry.data),
+      this.parts.state.apply(
+        entry.index,
+        entry.term,
+        command,
+        proposal !== undefined,
+        entry.data,
+        this.parts.builtTxnBytesMax,
+      ),
     );
   }
 
@@ -247,7 +255,8 @@ export class Applier {
     }
     if (work.proposal !== undefined) charges.noticeApplied(result, changes, state.copiedBytes);
     work.proposal?.trace?.applied(work.startedAtMs, tookMs);
-    if (result.kind === "oversized") work.proposal?.reject(refuse("responseDropped"));
+    const isDropped = result.kind === "oversized" || "isIncomplete" in result;
+    if (isDropped) work.proposal?.reject(refuse("responseDropped"));
     else work.proposal?.resolve(result);
     return "done";
   }

@@ -75,6 +75,8 @@ export interface MemberOptions {
    */
   readonly leaseCheckpoints: boolean;
   readonly warningApplyMs: number;
+  /** The largest response to a transaction or range delete that fits into this member's memory. Absent means any. */
+  readonly builtTxnBytesMax?: number;
   /** Whether a saturated member is shared fairly between its clients (`scheduling/`). Absent means true. */
   readonly fairScheduling?: boolean;
   /**

@@ -53,7 +53,10 @@ function sections(): Record<string, readonly Row[]> {
     "Large transactions": [
       ["Operations per transaction", withFlag("max-txn-ops")],
       ["Operations and comparisons, including nested ones", limit("state/txn/validate.ts", "nestedOpsMax")],
-      ["Response to a transaction or range delete", shared("txnResponseBytesMax")],
+      [
+        "Response to a transaction or range delete, if the [memory](space.md#memory) suffices",
+        shared("txnResponseBytesMax"),
+      ],
       ["Response with an idempotency key", shared("storedResponseBytesMax")],
       ["Data scanned by a transaction", shared("txnScanBytesMax")],
     ],

@@ -13,6 +13,7 @@ import { hasCommitSpace } from "../storage/commit-space";
 import { startDatabaseJobs } from "../storage/jobs/jobs";
 import { beginSnapshot } from "../storage/jobs/pinned-snapshot";
 import { openStateDatabase } from "../storage/sqlite";
+import { builtTxnBytesMax } from "../base/limits";
 
 /** Callbacks for the cases in which the server ends by itself. */
 export interface ServerEnds {
@@ -75,6 +76,7 @@ export async function startMember(
       leaseCheckpoints: options.leaseCheckpoint,
       fairScheduling: options.fairScheduling,
       warningApplyMs: options.warningApplyMs,
+      builtTxnBytesMax,
       corruptCheckIntervalMs: options.corruptCheckIntervalMs,
       compactHashCheckIntervalMs: options.compactHashCheckIntervalMs,
       dataKeyRotationMs: options.encryption.rotationPeriodMs,

@@ -48,8 +48,8 @@ export interface ApplyContext extends Subjects {
   readonly slice: Slice;
   /** See `StateMachine.copiedBytes`. */
   readonly copied: { bytes: number };
-  /** Whether a client waits on this member for the result of the command that is being applied. */
-  isAwaited: boolean;
+  /** How much of the current command's response is built. 0 unless a client waits for it on this member. */
+  builtBytesMax: number;
 }
 
 /** Applies a command. A command with an idempotency key is applied at most once; see `state/idempotency/stored-results.ts`. */

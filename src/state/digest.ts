@@ -189,7 +189,7 @@ function codeOf({ operation, version }: Command, result: ApplyResult): number {
   // A backup has no members to update.
   if (operation.case === "updateMember") return 0;
   if (result.kind === "refused") return -1;
-  // A command of an old level has the result "oversized" only on the member that builds its response.
+  // For a command of an old level, older releases have the result "oversized" on the member that builds its response.
   if (result.kind === "txn" && version >= digestLevel) return Number(result.response.succeeded);
   return result.kind === "lease-grant" ? result.ttlSeconds : 0;
 }

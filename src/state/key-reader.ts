@@ -1,7 +1,7 @@
 /** Reads the keys of one generation. A partly applied entry is not visible. */
 import { assert } from "../base/assert";
 import { toBinaryString } from "../base/bytes";
-import { refuse } from "../base/errors";
+import { type RefusalName, refuse } from "../base/errors";
 import type { Revision } from "../base/ids";
 import type { RangeRequest, TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { Generation } from "./database/generation";
@@ -16,6 +16,8 @@ import { txnLimits } from "./txn/response-limits";
 import { ResponseRecords } from "./txn/response-records";
 import { oldestRevisionOf, type SlicedTxn, TxnRun } from "./txn/txn";
 import type { Pin } from "./mvcc/pins";
+import type { Steps } from "./slices";
+import type { TxnLimits } from "./txn/txn-cost";
 
 export class KeyReader {
   /** `isApplying` tells whether an entry is only partly applied. */
@@ -84,13 +86,11 @@ export class KeyReader {
   }
 
   /** Runs a read-only Txn in slices, at a pinned revision. `next` throws if the Txn is refused. */
-  readTxnSliced(request: TxnRequest): SlicedTxn {
+  readTxnSliced(request: TxnRequest, limits = txnLimits): SlicedTxn {
     const keys = this.sliceKeys;
     const run = new TxnRun(this.store, request, this.position.revision, { keys, left: keys }, "read");
-    const steps = run.run(new ResponseRecords(Infinity), txnLimits);
-    const pin = this.pin(
-      Math.max(this.position.compactedRevision, oldestRevisionOf(request, this.position.revision)),
-    );
+    const steps = run.run(new ResponseRecords(Infinity), limits);
+    const pin = this.#pinFor(request);
     return {
       next() {
         const step = steps.next();
@@ -101,6 +101,23 @@ export class KeyReader {
       },
       close: pin.release,
     };
+  }
+
+  /** Predicts in slices whether a Txn would be refused at the newest revision. It may write, but nothing is executed. */
+  *measureTxn(request: TxnRequest, limits: TxnLimits): Steps<RefusalName | undefined> {
+    const keys = this.sliceKeys;
+    const run = new TxnRun(this.store, request, this.position.revision, { keys, left: keys }, "read");
+    const pin = this.#pinFor(request);
+    try {
+      return yield* run.measure(limits);
+    } finally {
+      pin.release();
+    }
+  }
+
+  #pinFor(request: TxnRequest) {
+    const { compactedRevision, revision } = this.position;
+    return this.pin(Math.max(compactedRevision, oldestRevisionOf(request, revision)));
   }
 
   /** etcd's HashKV up to `revision` (0 = newest). Throws the refusals `compacted` and `futureRev`. */

@@ -34,15 +34,22 @@ export type ApplyResult =
       readonly deleted: number;
       /** The deleted key-values, in key order. Empty unless the request set `prev_kv` and the result is awaited. */
       readonly previous: readonly Uint8Array[];
+      /** The key-values exceed what this member builds, so no client may get this result. */
+      readonly isIncomplete?: true;
     }
   /**
    * The headers in the response have only the revision. The service adds the other fields. If the result is not awaited,
    * ranges are empty and previous key-values are missing.
    */
-  | { readonly kind: "txn"; readonly revision: Revision; readonly response: TxnResponse }
+  | {
+      readonly kind: "txn";
+      readonly revision: Revision;
+      readonly response: TxnResponse;
+      readonly isIncomplete?: true;
+    }
   /**
-   * A command of an older feature level was applied, but its response exceeds the limit and was dropped. `keptBytes` is
-   * what older releases count for it among the stored idempotent results.
+   * An idempotent command of an older feature level was applied, but its response exceeds the limit and was dropped.
+   * `keptBytes` is what older releases count for it among the stored idempotent results.
    */
   | { readonly kind: "oversized"; readonly revision: Revision; readonly keptBytes: number }
   | { readonly kind: "compaction"; readonly revision: Revision; readonly compactedRevision: Revision }

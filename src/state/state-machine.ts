@@ -225,7 +225,8 @@ export class StateMachine {
   /**
    * Applies the next entry. `command` is undefined for the empty entry with which a new leader begins its
    * term. Unless the result `isAwaited`, the key-values of its response are not read. `data` is the encoded
-   * command, without which the digest differs from that of the other members.
+   * command, without which the digest differs from that of the other members. A response above `builtBytesMax` is
+   * marked as incomplete, which does not change the command's effect.
    *
    * @throws {UnknownLevelError} for a command of a newer feature level. Nothing has changed then.
    */
@@ -235,6 +236,7 @@ export class StateMachine {
     command: Command | undefined,
     isAwaited = true,
     data: Uint8Array = emptyBytes,
+    builtBytesMax = Infinity,
   ): Applied {
     this.#expect(index);
     const level = command?.version ?? firstLevel;
@@ -242,7 +244,7 @@ export class StateMachine {
       throw new UnknownLevelError(`log entry ${index}`, level, this.#newestLevel);
     this.#command = command;
     this.#data = data;
-    this.#context.isAwaited = isAwaited;
+    this.#context.builtBytesMax = isAwaited ? builtBytesMax : 0;
     this.#context.copied.bytes = 0;
     this.#proposedAtMs = Number(command?.proposedAtMs ?? 0n);
     // The archive omits logins, so they must not change the state that a backup holds.
@@ -528,7 +530,7 @@ export class StateMachine {
 }
 
 function contextOf(generation: Generation, keys: number): ApplyContext {
-  return { ...generation, slice: { keys, left: keys }, copied: { bytes: 0 }, isAwaited: true };
+  return { ...generation, slice: { keys, left: keys }, copied: { bytes: 0 }, builtBytesMax: Infinity };
 }
 
 /** Whether authentication was disabled, or a migration has replaced all users. */

@@ -735,7 +735,8 @@ export const plantedBugs: readonly PlantedBug[] = [
       {
         file: "src/state/apply.ts",
         find: "growthCheckOf(context, command)?.ofPut(request, key)",
-        replace: "context.isAwaited ? growthCheckOf(context, command)?.ofPut(request, key) : undefined",
+        replace:
+          "context.builtBytesMax > 0 ? growthCheckOf(context, command)?.ofPut(request, key) : undefined",
       },
     ],
   },

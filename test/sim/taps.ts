@@ -119,13 +119,13 @@ export function listen(listener: Listener): () => void {
     StateMachine.prototype,
     "apply",
     (original) =>
-      function (this: StateMachine, index, term, command, isAwaited = true, data?) {
+      function (this: StateMachine, index, term, command, isAwaited = true, ...more) {
         inside = true;
         try {
           return finished(
             this,
             [index, term, command, isAwaited],
-            original.call(this, index, term, command, isAwaited, data),
+            original.call(this, index, term, command, isAwaited, ...more),
           );
         } finally {
           inside = false;

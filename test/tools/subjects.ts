@@ -19,7 +19,7 @@ const wordsBySubject = {
   encryption: "encrypt kms key-ring master-key seal crypto/cipher keygen old-keys status/rotation/",
   installer: "src/command/init/service/ test/deploy/systemd/",
   keys: `src/state/ /kv /browse/ rest/browse. console/key ctl-keys src/bulk/ src/values/
-    import-export test/differential/ etcd3-client compat/probes compat/large-transfers`,
+    import-export test/differential/ etcd3-client compat/probes compat/large-transfers compat/small-memory`,
   kubeadm: "kubeadm",
   leases: "/lease /ttl /locks/ compat/services",
   manual: "manual readme rest/tour reference test/generated",

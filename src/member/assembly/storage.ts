@@ -82,6 +82,7 @@ export function assembleStorage(
     leases: parts.lessor,
     observer: core.events.applyObserver,
     warningApplyMs: core.options.warningApplyMs,
+    builtTxnBytesMax: core.options.builtTxnBytesMax,
     host: {
       holding: () => housekeeping.holding,
       restore(entry) {

@@ -17,7 +17,7 @@ import type {
 } from "../../proto/gen/etcd/rpc_pb";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { parseRecord } from "../../state/mvcc/record";
-import { asTxn, costBound } from "../../state/txn/txn-cost";
+import { asTxn, costBound, type TxnLimits } from "../../state/txn/txn-cost";
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnlyTxn } from "../../state/txn/validate";
 import type { RangeAnswer } from "../../state/mvcc/range";
 import { type Call, type ServerStream } from "../../api/call";
@@ -33,6 +33,8 @@ import { RangeMeter } from "./range-meter";
 import { firstKeysOf } from "../../state/txn/first-keys";
 import { keysIn, TracedReadIndex } from "./tracing";
 import { RangeStreams, refuseUnstreamable } from "./range-stream";
+import { ownLimitsOf } from "../../state/txn/response-limits";
+import { checkResponseSize, needsSizeCheck } from "./write-size";
 
 type Host = MemberWith<"health" | "quotas" | "requests" | "state" | "storage">;
 
@@ -62,7 +64,8 @@ interface KvServiceOptions extends LargeRangeLimits {
 }
 
 export class KvService {
-  readonly largeResponses = new LargeResponses();
+  readonly largeResponses: LargeResponses;
+  readonly #txnLimits: TxnLimits;
   readonly #member: Host;
   readonly #options: KvServiceOptions;
   readonly #largeRanges: LargeRanges;
@@ -78,6 +81,9 @@ export class KvService {
   constructor(member: Host, options: KvServiceOptions) {
     this.#member = member;
     this.#options = options;
+    const { builtTxnBytesMax = Infinity } = member.options;
+    this.#txnLimits = ownLimitsOf(builtTxnBytesMax);
+    this.largeResponses = new LargeResponses({ builtBytesMax: builtTxnBytesMax });
     this.#readIndex = new TracedReadIndex(member);
     this.#meter = new RangeMeter(member, options.slowRead ?? (() => {}));
     const pace = new ReadPace(member);
@@ -282,7 +288,14 @@ export class KvService {
   }
 
   #admit<Result>(request: TxnRequest, call: Call, run: () => Promise<Result>): Promise<Result> {
-    return this.largeResponses.admit(costBound(this.#member.state.store, request).responseBytes, call, run);
+    const { responseBytes } = costBound(this.#member.state.store, request);
+    if (!needsSizeCheck(request, responseBytes, this.#txnLimits, call))
+      return this.largeResponses.admit(responseBytes, call, run);
+    const yieldToOthers = () => this.#largeRanges.yieldToOthers(call, sliceMs);
+    return this.largeResponses.admit(responseBytes, call, async () => {
+      await checkResponseSize(this.#member, request, this.#txnLimits, call, yieldToOthers);
+      return run();
+    });
   }
 
   async #yieldWhileEncoding(call: Call): Promise<void> {
@@ -337,7 +350,7 @@ export class KvService {
     checkReadTxn(this.#member, call, request);
     this.#member.health.consistency.requireReadable();
     const { revision } = this.#member.state;
-    const sliced = this.#member.state.keys.readTxnSliced(request);
+    const sliced = this.#member.state.keys.readTxnSliced(request, this.#txnLimits);
     try {
       const response = this.#nextSlice(sliced, call);
       if (response === undefined) return undefined;
@@ -352,7 +365,7 @@ export class KvService {
     checkReadTxn(this.#member, call, request);
     this.#member.health.consistency.requireReadable();
     const { revision } = this.#member.state;
-    const sliced = this.#member.state.keys.readTxnSliced(request);
+    const sliced = this.#member.state.keys.readTxnSliced(request, this.#txnLimits);
     try {
       for (;;) {
         const sinceMs = this.#member.monotonicMs();

@@ -1,11 +1,11 @@
 import { expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { Cluster } from "../../../test/sim/cluster";
+import { Cluster, type Node } from "../../../test/sim/cluster";
 import { put } from "../../../test/sim/lagging";
 import { World } from "../../../test/sim/world";
 import { decodeAnswer } from "../../api/call";
 import { refuse } from "../../base/errors";
-import { responseLimitsLevel } from "../../base/feature-level";
+import { newestLevel, responseLimitsLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rangeOf } from "../../state/test-support";
@@ -24,9 +24,9 @@ function amplifier(ranges: number): TxnRequest {
   return create(TxnRequestSchema, { success: [mark, ...Array.from({ length: ranges }, () => get)] });
 }
 
-function filledCluster(newestLevel: number) {
-  const cluster = new Cluster(3, 1, { newestLevel }).start();
-  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
+function filledCluster(level: number) {
+  const cluster = new Cluster(3, 1, { newestLevel: level }).start();
+  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === level));
   const [asked, other] = cluster.followers() as [Member, Member];
   for (let at = 0; at < 3; at++) cluster.clock.settle(asked.write(put(`/a/${at}`, new Uint8Array(mebibyte))));
   const marked = () => {
@@ -55,8 +55,56 @@ test("below the hardening level the transaction is applied, and the error report
   expect(marked()).toEqual([1, 1, 1]);
 });
 
+/** The asked member builds responses of up to 4 MiB, and the others of any size. The three keys have 1 MiB each. */
+function unequalCluster() {
+  const cluster = new Cluster(3, 1);
+  const [small] = cluster.nodes as [Node];
+  Object.assign(small.options, { builtTxnBytesMax: 4 * mebibyte });
+  cluster.start().until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
+  const [asked, other] = cluster.running() as [Member, Member];
+  for (let at = 0; at < 3; at++) cluster.clock.settle(asked.write(put(`/a/${at}`, new Uint8Array(mebibyte))));
+  const marked = () => {
+    cluster.clock.run(1_000);
+    return cluster.running().map(({ state }) => state.keys.range(rangeOf("mark")).count);
+  };
+  return { cluster, asked, other, marked };
+}
+
+test("a write that exceeds one member's memory is refused there, and works on another", () => {
+  const { cluster, asked, other, marked } = unequalCluster();
+  const send = (member: Member, request: TxnRequest) =>
+    cluster.clock.settle(serviceOf(member).txn(request, new FakeCall()));
+  expect(() => send(asked, amplifier(2))).toThrow("a tenth of the member's memory): split the request");
+  // Only the branch that runs counts.
+  send(asked, { ...amplifier(0), success: [], failure: amplifier(2).success });
+  expect(marked()).toEqual([0, 0, 0]);
+  send(other, amplifier(2));
+  expect(marked()).toEqual([1, 1, 1]);
+});
+
+test("a response that outgrows the memory after its check is dropped, and all members still agree", () => {
+  const { cluster, asked, marked } = unequalCluster();
+  const propose = (value: TxnRequest) => () => cluster.clock.settle(asked.write({ case: "txn", value }));
+  const { success } = amplifier(2);
+  // The digest covers the branch of a transaction that writes nothing.
+  expect(propose({ ...amplifier(0), success: success.slice(1) })).toThrow("the request was applied");
+  expect(propose(amplifier(2))).toThrow("the request was applied");
+  expect(marked()).toEqual([1, 1, 1]);
+  const digests = cluster.running().map(({ state }) => state.digest);
+  expect(digests[0]).toBeDefined();
+  expect(digests).toEqual([digests[0], digests[0], digests[0]]);
+});
+
+test("a member with little memory builds fewer responses at a time", () => {
+  const large = new LargeResponses({ builtBytesMax: 64 * mebibyte });
+  let started = 0;
+  for (let at = 0; at < 16; at++)
+    void large.admit(16 * mebibyte, new FakeCall(), () => (started++, Promise.withResolvers().promise));
+  expect(started).toBe(2);
+});
+
 test("large requests take turns, and are refused up front while responses are unread", async () => {
-  const large = new LargeResponses(mebibyte);
+  const large = new LargeResponses({ unreadBytesMax: mebibyte });
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
   const started: number[] = [];
   const run = (bytes: number, call = new FakeCall()) =>

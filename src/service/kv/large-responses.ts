@@ -10,13 +10,17 @@ const tinyBytesMax = 64 * 1024;
 /** A response of up to this size is built without waiting for others. It holds the largest value by default. */
 const smallBytesMax = 2 * 1024 ** 2;
 const mediumBytesMax = 16 * 1024 ** 2;
+const mediumResponsesMax = 16;
 
 export class LargeResponses {
-  readonly #medium = new Gate(16, waitingRangesMax);
+  readonly #medium: Gate;
   readonly #large = new Gate(1, waitingRangesMax);
   readonly #unread: ByteBudget;
 
-  constructor(unreadBytesMax = unreadRangeBytesMax / 2) {
+  /** `builtBytesMax` is the largest response that fits into the memory. The medium ones together get half of that. */
+  constructor({ builtBytesMax = Infinity, unreadBytesMax = unreadRangeBytesMax / 2 }) {
+    const fitting = Math.floor(builtBytesMax / 2 / mediumBytesMax);
+    this.#medium = new Gate(Math.max(1, Math.min(mediumResponsesMax, fitting)), waitingRangesMax);
     this.#unread = new ByteBudget(unreadBytesMax, unreadResponses);
   }
 

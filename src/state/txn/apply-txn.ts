@@ -16,11 +16,11 @@ import { asTxn, measurerOf } from "./txn-cost";
 
 interface Context extends GrowthContext {
   readonly slice: Slice;
-  readonly isAwaited: boolean;
+  readonly builtBytesMax: number;
 }
 
 export function* applyDeleteRange(
-  { store, slice, isAwaited }: Context,
+  { store, slice, builtBytesMax }: Context,
   command: Command,
   request: DeleteRangeRequest,
 ): Steps<ApplyResult> {
@@ -35,13 +35,15 @@ export function* applyDeleteRange(
   const cost = limits && measurerOf(store, txn, store.revision, slice, limits);
   if (cost !== undefined) yield* cost.add(txn.success[0]!);
   if (cost?.refusal !== undefined) return { kind: "refused", name: cost.refusal, revision: store.revision };
-  const records = recordsFor(command, isAwaited);
+  const records = recordsFor(command, builtBytesMax);
   const add = (record: Uint8Array): void => {
     if (records.admit(previous, record)) previous.push(record);
   };
   const deleted = yield* deleteRange(store, range, slice, { records, add });
-  if (records.isOversized) return oversized(store, 1 + varintSize(deleted) + records.encodedBytes);
-  return { kind: "delete-range", revision: store.writingRevision, deleted, previous };
+  const result = { kind: "delete-range", revision: store.writingRevision, deleted, previous } as const;
+  if (!records.isOversized) return result;
+  if (!isStored(command)) return { ...result, isIncomplete: true };
+  return oversized(store, 1 + varintSize(deleted) + records.encodedBytes);
 }
 
 export function applyTxn(
@@ -57,14 +59,21 @@ export function applyTxn(
     : txnInSlices(context, command, run);
 }
 
-function* txnInSlices({ store, isAwaited }: Context, command: Command, run: TxnRun): Steps<ApplyResult> {
-  const records = recordsFor(command, isAwaited);
+function* txnInSlices({ store, builtBytesMax }: Context, command: Command, run: TxnRun): Steps<ApplyResult> {
+  const records = recordsFor(command, builtBytesMax);
   const outcome = yield* run.run(records, limitsOf(command));
   if (run.breach !== undefined) return refusedByQuota(run.breach, store.revision);
   if (outcome.refused !== undefined)
     return { kind: "refused", name: outcome.refused, revision: store.revision };
-  if (records.isOversized) return oversized(store, fieldBytes(records.encodedBytesOf(outcome.response)));
-  return { kind: "txn", revision: store.writingRevision, response: outcome.response };
+  const result = { kind: "txn", revision: store.writingRevision, response: outcome.response } as const;
+  if (!records.isOversized) return result;
+  // Only this member lacks the memory. The digest covers the result's branch, so the result must keep its kind.
+  if (!isStored(command)) return { ...result, isIncomplete: true };
+  return oversized(store, fieldBytes(records.encodedBytesOf(outcome.response)));
+}
+
+function isStored({ idempotencyKey }: Command): boolean {
+  return idempotencyKey.length > 0;
 }
 
 /**

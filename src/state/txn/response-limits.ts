@@ -19,8 +19,14 @@ export function limitsOf({ version, idempotencyKey }: Command): TxnLimits | unde
   return idempotencyKey.length > 0 ? idempotentTxnLimits : txnLimits;
 }
 
-/** `isAwaited` is true if a client waits for the response on this member. All members store an idempotent result. */
-export function recordsFor({ idempotencyKey }: Command, isAwaited: boolean): ResponseRecords {
+/** The limits of a member that builds responses of up to `builtBytesMax`. Never use them to apply a command. */
+export function ownLimitsOf(builtBytesMax: number): TxnLimits {
+  if (builtBytesMax >= txnResponseBytesMax) return txnLimits;
+  return { ...txnLimits, responseBytes: builtBytesMax, tooLarge: "responseExceedsMemory" };
+}
+
+/** `builtBytesMax` is 0 unless a client waits for the response on this member. All members store an idempotent result. */
+export function recordsFor({ idempotencyKey }: Command, builtBytesMax: number): ResponseRecords {
   if (idempotencyKey.length > 0) return new ResponseRecords(txnResponseBytesMax, storedResultsBytesMax);
-  return new ResponseRecords(isAwaited ? txnResponseBytesMax : 0);
+  return new ResponseRecords(Math.min(builtBytesMax, txnResponseBytesMax));
 }

@@ -14,8 +14,8 @@ import { varintSize } from "../../proto/wire";
 import { keyOverheadBytes } from "./txn-cost";
 
 /**
- * Commands of older feature levels are applied whatever the size of their response. Once it exceeds `bytesMax`, further
- * records are only counted, and the response must be dropped.
+ * A command is applied even if its response exceeds this member's memory or, at an older feature level, any size. Once it
+ * exceeds `bytesMax`, further records are only counted, and the response must be dropped.
  */
 export class ResponseRecords {
   readonly #bytesMax: number;

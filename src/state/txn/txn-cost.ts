@@ -23,6 +23,8 @@ import { batchKeys, type Slice, spend, type Steps } from "../slices";
 export interface TxnLimits {
   readonly responseBytes: number;
   readonly scanBytes: number;
+  /** The refusal of a larger response, if it is not `responseTooLarge`. */
+  readonly tooLarge?: RefusalName;
 }
 
 /** Each key-value counts with this much on top of its encoded size, so that many tiny keys are limited too. */
@@ -131,7 +133,7 @@ export class TxnCost {
 
   /** The limit that the operations so far exceed, if any. */
   get refusal(): RefusalName | undefined {
-    if (this.#responseBytes > this.limits.responseBytes) return "responseTooLarge";
+    if (this.#responseBytes > this.limits.responseBytes) return this.limits.tooLarge ?? "responseTooLarge";
     return this.#scanBytes > this.limits.scanBytes ? "scanTooLarge" : undefined;
   }
 

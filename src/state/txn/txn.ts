@@ -163,10 +163,8 @@ export class TxnRun {
   ): Steps<
     { readonly refused: RefusalName } | { readonly refused: undefined; readonly response: TxnResponse }
   > {
-    const cost = limits && measurerOf(this.store, this.request, this.at, this.slice, limits);
     const operations: RequestOp[] = [];
-    yield* this.#decide(this.request, operations, cost);
-    const refused = cost?.refusal ?? (yield* this.#check(operations, cost));
+    const refused = yield* this.measure(limits, operations);
     if (refused !== undefined) return { refused };
     if (this.growth !== undefined) this.breach = yield* this.growth.ofOperations(operations, this.slice);
     if (this.breach !== undefined) return { refused: "quotaExceeded" };
@@ -174,6 +172,13 @@ export class TxnRun {
     yield* this.#execute(this.request, response, records);
     response.header = header(this.#newest());
     return { refused: undefined, response };
+  }
+
+  /** Returns what {@link run} would refuse with, other than a quota. Adds the operations that would run to `operations`. */
+  *measure(limits: TxnLimits | undefined, operations: RequestOp[] = []): Steps<RefusalName | undefined> {
+    const cost = limits && measurerOf(this.store, this.request, this.at, this.slice, limits);
+    yield* this.#decide(this.request, operations, cost);
+    return cost?.refusal ?? (yield* this.#check(operations, cost));
   }
 
   #newest(): Revision {

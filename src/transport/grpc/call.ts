@@ -17,6 +17,8 @@ import { decodeUsual } from "../../proto/codec/decode";
 import { Encoder } from "../../proto/codec/encode";
 import { encodeGrpcMessage } from "./metadata";
 import { wireProblem } from "./wire-check";
+import { loneRangeBytesMax } from "../../base/limits";
+import { KV } from "../../proto/gen/etcd/rpc_pb";
 
 const ignoreUnknownFields = { readUnknownFields: false } as const;
 const encoder = new Encoder();
@@ -187,7 +189,9 @@ export abstract class GrpcCall extends RpcCall<ServerCore> implements StreamRece
     session.queuedBytes += bytes;
     const release = this.holdResponse(bytes);
     try {
-      const compressed = await this.core.gzip.compress(chunks, bytes, this);
+      // The limits of all other responses leave space for the copy.
+      const memoryBytesMax = this.method === KV.method.range ? loneRangeBytesMax : Infinity;
+      const compressed = await this.core.gzip.compress(chunks, bytes, this, memoryBytesMax);
       return { chunks: compressed, bytes: compressed.reduce((sum, { length }) => sum + length, 0) };
     } finally {
       session.queuedBytes -= bytes;

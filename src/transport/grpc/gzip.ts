@@ -6,7 +6,7 @@ import { constants, createGzip, gunzip, gunzipSync, gzipSync } from "node:zlib";
 import { pipeline } from "node:stream/promises";
 import { promisify } from "node:util";
 import { concatBytes } from "../../base/bytes";
-import { GrpcCode, messageOf, StoreError } from "../../base/errors";
+import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { Gate } from "../../api/gate";
 import type { Call } from "../../api/call";
 
@@ -46,13 +46,29 @@ export class Gzip {
     }, withoutCaller(call));
   }
 
-  async compress(chunks: readonly Uint8Array[], bytes: number, call: Call): Promise<readonly Uint8Array[]> {
+  /** Throws `rangeTooLarge` if a large message and its compressed copy together exceed `memoryBytesMax`. */
+  async compress(
+    chunks: readonly Uint8Array[],
+    bytes: number,
+    call: Call,
+    memoryBytesMax = Infinity,
+  ): Promise<readonly Uint8Array[]> {
     if (bytes <= atOnceMax) return [gzipSync(concatBytes(chunks), options)];
     return this.#large.pass(async () => {
       const compressed: Uint8Array[] = [];
-      await pipeline(chunks, createGzip(options), async (pieces: AsyncIterable<Buffer>) => {
-        for await (const piece of pieces) compressed.push(piece);
-      });
+      let memoryBytes = bytes;
+      try {
+        await pipeline(chunks, createGzip(options), async (pieces: AsyncIterable<Buffer>) => {
+          for await (const piece of pieces) {
+            memoryBytes += piece.length;
+            if (memoryBytes > memoryBytesMax) throw refuse("rangeTooLarge");
+            compressed.push(piece);
+          }
+        });
+      } catch (error) {
+        // Leaving the loop aborts the pipeline, which may then report that instead.
+        throw memoryBytes > memoryBytesMax ? refuse("rangeTooLarge") : error;
+      }
       return compressed;
     }, withoutCaller(call));
   }

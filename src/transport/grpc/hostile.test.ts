@@ -187,8 +187,10 @@ describe("hostile clients", () => {
   const get = { request: { case: "requestRange", value: {} } } as const;
   const put = { request: { case: "requestPut", value: {} } } as const;
   const nested = (op: typeof get | typeof put) => {
-    const success = [get, { request: { case: "requestTxn", value: { failure: [op] } } } as const];
-    return Buffer.from(toBinary(TxnRequestSchema, create(TxnRequestSchema, { success: [...success] })));
+    const txn = create(TxnRequestSchema, {
+      success: [get, { request: { case: "requestTxn", value: { failure: [op] } } }],
+    });
+    return Buffer.from(toBinary(TxnRequestSchema, txn));
   };
   for (const [kind, path, refusal, request = Buffer.alloc(0)] of [
     ["ranges", rangePath, "etcdserver: too many requests"],
