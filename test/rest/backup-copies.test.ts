@@ -11,8 +11,11 @@ import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { storedSchedule } from "../../src/state/backup-records";
 import { loadCommand } from "../../src/command/commands";
 import { runCaptured } from "../../src/command/framework/test-support";
+import { etcdFixture } from "../fixtures/etcd/fixtures";
 import { backupStatus, put, setSchedule, untilBackedUp } from "../tools/backups";
 import { untilCondition } from "../tools/conditions";
+import { ensureEtcd } from "../tools/etcd";
+import { runToEnd } from "../tools/install";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { runCommand } from "./commands";
@@ -148,6 +151,39 @@ test.each(["recovery", "offline", "file", "encrypted", "directory", "flag"])(
     await start("new", `--restore-from=${path("backups")}`, `--restore-backup=${name}`, ...flags);
     await untilBackedUp(member.url);
     expect(await newest()).toMatchObject({ recipients: [how === "flag" ? given : later] });
+  },
+);
+
+test.each(["--restore-from", "a snapshot", "etcd's snapshot", "etcdutl"])(
+  "a restore with %s does not count as a compaction, but a later compaction does",
+  async (how) => {
+    const bump = ["--bump-revision=1000", "--mark-compacted"];
+    const { snapshot } = etcdFixture("3.6.16/plain");
+    await start("old");
+    await put(member.url, "key", "value");
+    await schedule("backups");
+    if (how === "a snapshot") await restoreOffline(path("backups"), ...bump);
+    if (how === "etcd's snapshot") await restoreOffline(snapshot, ...bump);
+    if (how === "etcdutl")
+      runToEnd([
+        (await ensureEtcd()).etcdutl,
+        "snapshot",
+        "restore",
+        snapshot,
+        `--data-dir=${path("new")}`,
+        ...bump,
+      ]);
+    await start("new", off, ...(how === "--restore-from" ? [`--restore-from=${path("backups")}`] : []));
+    const warning = "not been compacted since the last restore";
+    await untilCondition(member.url, "compaction", warning);
+    await stop();
+    const words = [path("new")];
+    const doctor = await runCaptured("keelson doctor", await loadCommand("doctor", words), words);
+    expect(doctor.out).toContain(warning);
+    await start("new", off);
+    await put(member.url, "key", "later");
+    expect((await keelson(`ctl compaction ${member.server.member.state.revision}`)).code).toBe(0);
+    await untilCondition(member.url, "compaction", "verified: ");
   },
 );
 

@@ -77,7 +77,7 @@ function endStandby({ standby, migration, times, store }: Generation): void {
 
 /** The backup series of the old cluster become the ancestors of those that the new cluster starts. */
 function recordLineage({ namedRecords, lineage, journal, times }: Generation, options: RebaseOptions): void {
-  const { lineage: given, bumpRevision, atMs } = options;
+  const { lineage: given, bumpRevision, markCompacted, atMs } = options;
   const ancestors = mergeAncestors([
     ...(given?.ancestors ?? []),
     ...namedRecords
@@ -89,7 +89,8 @@ function recordLineage({ namedRecords, lineage, journal, times }: Generation, op
   // In managed mode, the result of an offline restore is rebased again before it starts.
   const lastRecipients = (given ?? lineage.get())?.lastRecipients;
   const starts = lineage.get()?.starts?.slice(-ancestorsMax) ?? [];
-  if (atMs !== undefined && times.revisionAt(atMs) !== undefined)
+  // etcd's snapshots have no times, but the status must still tell this restore from a compaction.
+  if (atMs !== undefined && (markCompacted || times.revisionAt(atMs) !== undefined))
     starts.push({ revision: journal.position.revision + bumpRevision, atMs });
   if (ancestors.length + starts.length > 0) lineage.set({ ...given, ancestors, lastRecipients, starts });
 }
