@@ -214,6 +214,20 @@ test("a restore of an earlier point supersedes its parent, and its flag cannot d
   expect(revisionAbove(marks, 0)).toBe(child.cluster.state.revision + bumpMin);
 });
 
+test("a point from before a recovery is restored once the files that the refusal names are moved", async () => {
+  const parent = await running();
+  const named = { backup: parent.cluster.progress!.newest!.name };
+  const child = await running(await restoredFrom(parent.cluster));
+  const { cluster } = await running(await restoredFrom(child.cluster));
+  const refusal = await planOf(cluster, named).catch(String);
+  const [, list = ""] =
+    /move all files and directories with (.+) in their name/.exec(refusal as string) ?? [];
+  expect(list.split(" or ")).toHaveLength(2);
+  for (const path of list.split(" or ").flatMap((series) => filesOf(cluster, series)))
+    cluster.files.delete(path);
+  expect((await trialOf(cluster, named)).point.backup).toBe(named.backup);
+});
+
 test.each([
   ["--force-new-cluster", (index: number) => ({ directory: "original", forcedAtIndex: index })],
   ["a copied directory", () => ({ directory: "copy" })],

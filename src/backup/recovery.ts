@@ -127,7 +127,8 @@ function chooseSeries(
   throw new BackupError(
     "invalid",
     `${flag} specifies a point in series ${named}, but ${destination} has newer data in series ${newer.join(", ")}; ` +
-      "remove the flag, or move the files of the newer series elsewhere",
+      "remove the flag to restore that data. To restore the earlier point instead, first move all files and " +
+      `directories with ${newer.join(" or ")} in their name out of the destination, and keep them`,
   );
 }
 
