@@ -10,6 +10,7 @@ import type { ManagedRecord } from "../../state/managed-record";
 import { nameProblem, planChange } from "./change-plan";
 import type { MachineTask } from "./machine-tasks";
 import { type NamedChange, planScale } from "./state";
+import { keepData } from "../../base/text/keep-data";
 
 function factsOf(hosts: readonly string[], downId = 0n) {
   const members = hosts.map((host, at) =>
@@ -76,7 +77,7 @@ test("under systemd, the commands install and stop the service", () => {
 test("the members that stay need no new settings", () => {
   expect(plan({ remove: "db-2" }, `${secure} s`).finish.map(({ text }) => text)).toEqual([
     "Stop db-2 if it is still running.",
-    "Erase the data, secrets and settings on db-2.",
+    "Erase the data, secrets and settings on db-2. If it was unreachable or fenced, first keep a copy of its data.",
     "Update the endpoints of your clients, including KEELSON_ENDPOINTS.",
   ]);
 });
@@ -117,7 +118,7 @@ test("Compose gets a service, and a pod can only be replaced under its name", ()
   const pods = "--peers srv:_peer._tcp.db.default.svc --cluster-size 3";
   expect(plan({ remove: "db-2" }, pods).refusal).toEndWith("Set the replica count to 2.");
   expect(plan({ add: "db-2", remove: "db-2" }, pods).start).toEqual([
-    { text: "Delete the PersistentVolumeClaim and the pod of db-2." },
+    { text: `Delete the PersistentVolumeClaim and the pod of db-2. ${keepData}.` },
   ]);
 });
 
