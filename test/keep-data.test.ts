@@ -24,7 +24,6 @@ const newDirectories = [
   "on the new member's machine, with an empty data directory",
   "The old member is removed when ${add} starts",
   "Start a member with an empty data directory, on a different machine",
-  "start the standby with empty data directories",
   "A member with an empty data directory finds its cluster",
 ];
 

@@ -3,6 +3,7 @@ import { type Condition, critical, failed, overdue, verified, warning } from "..
 import { conditionTable } from "../../base/domain/condition-table";
 import { hourMs } from "../../base/text/duration";
 import { spanOf, written } from "../../base/text/format";
+import { keepData } from "../../base/text/keep-data";
 import { formatTime } from "../../base/text/time";
 import { toleranceMs } from "../../member/log-clock";
 import type { MemberWith } from "../../member/member";
@@ -98,7 +99,7 @@ export function standbyCondition(facts: ConditionFacts): Condition | undefined {
 const hasOwnData = failed(
   "standby",
   "--standby-of is ignored, because this cluster has data of its own. The cluster is writable and copies nothing.",
-  "Remove the flag, or start the standby with empty data directories (and --wal-dir, if set).",
+  `Remove the flag, or start the standby with empty data directories (and --wal-dir, if set). ${keepData}.`,
 );
 const lacksFlag = failed(
   "standby",
