@@ -85,6 +85,8 @@ test.each([
   ["member add db-4", `did you mean "keelson managed add db-4"?`],
   ["membr list", `"keelson ctl member list"`],
   ["rm foo", `"keelson ctl del foo"`],
+  ["delte foo", `"keelson ctl del foo"`],
+  ["undelete foo", `unknown command "undelete"; run "keelson --help" for a list of commands`],
   ["stauts", `"keelson status"`],
   ["etcdctl get foo", `"keelson ctl get foo"`],
   ["user add ada:secret", `"keelson ctl user add ..."`],

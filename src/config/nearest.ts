@@ -27,7 +27,36 @@ export function editDistance(a: string, b: string): number {
   return previous[b.length]!;
 }
 
-/** The candidate most similar to `wanted`. Undefined when none is similar enough to be a typing mistake. */
+/** The words of commands, flags and roles that delete or overwrite data, or remove a protection. */
+const destructiveWords: ReadonlySet<string> = new Set(
+  [
+    "del delete rm remove revoke prune cancel compact compaction",
+    "put set mv rename replace import overwrite restore now",
+    "disable disarm off release force unsafe yes root",
+  ].flatMap((line) => line.split(" ")),
+);
+
+/** Whether `typed` is `word`, or can only be a slip of the fingers. */
+function isSlipOf(typed: string, word: string): boolean {
+  // "deleted" asks about deletions.
+  if (editDistance(typed, word) > 1 || typed === `${word}d`) return false;
+  // Another letter turns a short word into a different one: "def", "new".
+  return word.length > 4 || new Set(typed).symmetricDifference(new Set(word)).size === 0;
+}
+
+/** People run a suggestion without reading it, and similar words can be opposites: "undelete", "on", "no-force". */
+function isSafeToSuggest(candidate: string, typed: string): boolean {
+  const [words, typedWords] = [candidate.split(/[-_]/), typed.split("-")];
+  const isNegated = typedWords.includes("no") && !words.includes("no");
+  return words
+    .filter((word) => destructiveWords.has(word))
+    .every((word) => !isNegated && typedWords.some((one) => isSlipOf(one, word)));
+}
+
+/**
+ * The candidate most similar to `wanted`. Undefined when none is similar enough to be a typing mistake. A destructive
+ * candidate is returned only if `wanted` has its destructive word too.
+ */
 export function nearestName(wanted: string, candidates: Iterable<string>): string | undefined {
   const normal = wanted.toLowerCase().replaceAll("_", "-");
   let best: string | undefined;
@@ -35,7 +64,7 @@ export function nearestName(wanted: string, candidates: Iterable<string>): strin
   for (const candidate of candidates) {
     if (Math.abs(candidate.length - normal.length) >= bestDistance) continue;
     const distance = editDistance(normal, candidate.toLowerCase());
-    if (distance < bestDistance) {
+    if (distance < bestDistance && isSafeToSuggest(candidate.toLowerCase(), normal)) {
       best = candidate;
       bestDistance = distance;
     }
