@@ -12,8 +12,8 @@ export interface CallHandler {
   readonly raw?: boolean;
   /** Called for each response. The bytes are only valid until this function returns. */
   message(bytes: Uint8Array): void;
-  /** Called once at the end of the call, with the gRPC code (0 for success) and its message. */
-  end(code: number, text: string, fromServer: boolean): void;
+  /** Called once at the end of the call, with the gRPC code (0 for success), its message and any error details in base64. */
+  end(code: number, text: string, fromServer: boolean, details?: string): void;
 }
 
 /** A call to which more messages can be sent. */
@@ -134,7 +134,8 @@ export class GrpcStream implements Stream, ClientReceiver {
 
   onEnd(trailers = this.#headers): void {
     const code = Number(trailers?.get("grpc-status"));
-    if (code >= 0) this.#end(code, percentDecoded(trailers?.get("grpc-message") ?? ""), true);
+    const details = code > 0 ? trailers?.get("grpc-status-details-bin") : undefined;
+    if (code >= 0) this.#end(code, percentDecoded(trailers?.get("grpc-message") ?? ""), true, details);
     else if (this.#httpStatus !== 200) this.#end(GrpcCode.unknown, `HTTP status ${this.#httpStatus}`);
     else this.#end(GrpcCode.internal, "the response has no grpc-status");
   }
@@ -143,11 +144,11 @@ export class GrpcStream implements Stream, ClientReceiver {
     this.#end(GrpcCode.unavailable, reason);
   }
 
-  #end(code: number, text: string, fromServer = false): void {
+  #end(code: number, text: string, fromServer = false, details?: string): void {
     if (this.#over) return;
     this.#over = true;
     this.#unsent = undefined;
-    this.handler.end(code, text, fromServer);
+    this.handler.end(code, text, fromServer, details);
     this.ended();
   }
 }

@@ -12,6 +12,18 @@ export interface UnaryCallLimits {
   readonly responseBytesMax: number;
 }
 
+/** A call has ended with an error status. */
+export class StatusError extends StoreError {
+  constructor(
+    code: GrpcCode,
+    text: string,
+    /** A `google.rpc.Status` in base64, if the server has sent one. */
+    readonly details: string | undefined,
+  ) {
+    super(code, text);
+  }
+}
+
 /**
  * Sends an encoded request. Rejects with a `StoreError` that has the server's status, or UNAVAILABLE if there is no
  * valid response. The call may then still be open, so the caller must close the connection.
@@ -50,9 +62,9 @@ async function exchange(
         if (response.length + bytes.length <= responseBytesMax) response = Buffer.concat([response, bytes]);
         else reject(unavailable(`the response is larger than ${responseBytesMax} bytes`));
       },
-      end(code, text) {
+      end(code, text, _fromServer, details) {
         if (code === GrpcCode.ok) resolve(response);
-        else reject(new StoreError(code as GrpcCode, text));
+        else reject(new StatusError(code as GrpcCode, text, details));
       },
     },
     { "grpc-timeout": `${Math.ceil(timeoutMs)}m` },

@@ -1,12 +1,24 @@
 import { create, fromBinary, type MessageInitShape } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
+import { retryInfoTrailer } from "../../test/tools/trace-receiver";
+import { GrpcCode } from "../base/errors";
+import { StatusError } from "../client/unary-call";
 import {
   ExportTraceServiceRequestSchema,
   type ExportTraceServiceResponse,
   ExportTraceServiceResponseSchema,
   SpanSchema,
 } from "../proto/gen/opentelemetry/trace_pb";
-import { batchBytes, batchDelayMs, Exporter, queueBytesMax, stopWaitMs } from "./exporter";
+import {
+  attemptsMax,
+  backoffMsMax,
+  batchBytes,
+  batchDelayMs,
+  Exporter,
+  queueBytesMax,
+  retryDelayMsMax,
+  stopWaitMs,
+} from "./exporter";
 
 function newExporter() {
   const counts = { exported: 0, rate_limit: 0, queue_full: 0, export_failed: 0, rejected: 0 };
@@ -101,6 +113,81 @@ test("a failed batch is dropped, the next one waits, and the warning appears onc
   await pass(60_000);
   await answer(new Error("later"));
   expect([calls.length, counts.export_failed, warnings.length]).toEqual([3, 3, 2]);
+});
+
+test("the pause doubles with each failure, up to a limit, and a success ends it", async () => {
+  const { add, pass, answer, calls } = newExporter();
+  for (let count = 0; count < 12; count++) add(fullBatch);
+  for (const pauseMs of [1_000, 2_000, 4_000, 8_000, 16_000, backoffMsMax, backoffMsMax]) {
+    const sent = calls.length;
+    await answer(new Error("down"));
+    await pass(pauseMs - 1);
+    expect(calls).toHaveLength(sent);
+    await pass(1);
+    expect(calls).toHaveLength(sent + 1);
+  }
+  await answer();
+  await answer(new Error("down"));
+  await pass(batchDelayMs);
+  expect(calls).toHaveLength(10);
+});
+
+const throttled = (seconds: number, code: GrpcCode = GrpcCode.unavailable) =>
+  new StatusError(code, "slow down", retryInfoTrailer(seconds));
+
+test.each([
+  [45, 45_000],
+  [0, batchDelayMs],
+  [-5, batchDelayMs],
+  [1e9, retryDelayMsMax],
+])("after RetryInfo with %d s, the same batch is sent again in %d ms", async (seconds, pauseMs) => {
+  const { add, pass, answer, calls, counts } = newExporter();
+  add("a");
+  await pass(batchDelayMs);
+  await answer(throttled(seconds));
+  add(fullBatch);
+  await pass(pauseMs - 1);
+  expect(calls).toHaveLength(1);
+  await pass(1);
+  expect(calls[1]!.request).toEqual(calls[0]!.request);
+  await answer();
+  await answer();
+  expect(counts).toMatchObject({ exported: 2, export_failed: 0 });
+});
+
+test("a batch is dropped if the collector keeps refusing it, refuses it for good, or sends invalid details", async () => {
+  const { add, pass, answer, calls, counts } = newExporter();
+  for (let count = 0; count < 3; count++) add(fullBatch);
+  const errors = [
+    ...Array.from({ length: attemptsMax }, () => throttled(1)),
+    throttled(1, GrpcCode.invalidArgument),
+    new StatusError(GrpcCode.unavailable, "", "Gv8"),
+  ];
+  for (const error of errors) {
+    await answer(error);
+    await pass(backoffMsMax);
+  }
+  expect([calls.length, counts.export_failed]).toEqual([errors.length, 3]);
+});
+
+test("stopping sends nothing while the collector has asked for a pause", async () => {
+  const { exporter, add, answer, calls, counts, timers } = newExporter();
+  add(fullBatch);
+  await answer(throttled(10));
+  await exporter.stop();
+  expect([calls.length, counts.export_failed, timers.size]).toEqual([1, 1, 0]);
+});
+
+test("a collector's warning about spans that it has accepted is logged", async () => {
+  const { add, answer, counts, warnings } = newExporter();
+  add(fullBatch);
+  await answer({ partialSuccess: {} });
+  add(fullBatch);
+  await answer({ partialSuccess: { errorMessage: "attributes were truncated" } });
+  expect(warnings).toEqual([
+    { message: "the trace collector accepted spans with a warning", error: "attributes were truncated" },
+  ]);
+  expect(counts.exported).toBe(2);
 });
 
 test.each([

@@ -5,7 +5,7 @@ import { messageOf } from "../base/errors";
 import { type Logger, OncePerMinute } from "../base/log";
 import type { CancelTimer, Clock } from "../base/ports";
 import { keelsonVersion } from "../base/version";
-import type { OtlpClient } from "../client/otlp-client";
+import { type OtlpClient, retryDelayMsOf } from "../client/otlp-client";
 import { Encoder } from "../proto/codec/encode";
 import { ResourceSpansSchema, ScopeSpansSchema, type Span } from "../proto/gen/opentelemetry/trace_pb";
 import { encodeField } from "../proto/wire";
@@ -33,8 +33,14 @@ export interface ExporterParts {
 export const queueBytesMax = 4 * 1024 ** 2;
 /** A batch is sent as soon as it has this size. Collectors accept 4 MiB by default. */
 export const batchBytes = 256 * 1024;
-/** How long a smaller batch waits for more spans. This is also the pause after a failure. */
+/** How long a smaller batch waits for more spans. This is also the pause after the first failure. */
 export const batchDelayMs = 1_000;
+/** The pause doubles with each consecutive failure, up to this. */
+export const backoffMsMax = 30_000;
+/** A collector can ask for a longer pause, but cannot turn tracing off until the next restart. */
+export const retryDelayMsMax = 5 * 60_000;
+/** A batch that the collector keeps refusing must not hold up the others. */
+export const attemptsMax = 3;
 /** How long a stopping member waits for the collector. */
 export const stopWaitMs = 1_000;
 const errorCharactersMax = 300;
@@ -48,6 +54,7 @@ interface Batch {
   readonly chunks: Uint8Array[];
   bytes: number;
   spans: number;
+  attempts: number;
 }
 
 export class Exporter {
@@ -55,12 +62,13 @@ export class Exporter {
   readonly #resource: Uint8Array;
   readonly #scope: Uint8Array;
   readonly #warnings: OncePerMinute;
-  /** Oldest first. All but the last are full. */
+  /** Oldest first. All but the last are full, or have been sent before. */
   readonly #queue: Batch[] = [];
   #queuedBytes = 0;
   #sending: Promise<void> | undefined;
   #cancelTimer: CancelTimer | undefined;
-  #hasFailed = false;
+  /** Undefined unless the last export has failed. */
+  #pause: { readonly backoffMs: number; readonly requestedMs: number | undefined } | undefined;
   #isStopping = false;
 
   constructor(private readonly parts: ExporterParts) {
@@ -80,8 +88,8 @@ export class Exporter {
     }
     const chunk = this.#encoder.encode(ScopeSpansSchema, { $typeName: ScopeSpansSchema.typeName, spans });
     let batch = this.#queue.at(-1);
-    if (batch === undefined || batch.bytes >= batchBytes)
-      this.#queue.push((batch = { chunks: [], bytes: 0, spans: 0 }));
+    if (batch === undefined || batch.bytes >= batchBytes || batch.attempts > 0)
+      this.#queue.push((batch = { chunks: [], bytes: 0, spans: 0, attempts: 0 }));
     batch.chunks.push(chunk);
     batch.bytes += chunk.length;
     batch.spans += spans.length;
@@ -89,7 +97,7 @@ export class Exporter {
     this.#schedule();
   }
 
-  /** Sends what is queued, for at most {@link stopWaitMs}. */
+  /** Sends what is queued, for at most {@link stopWaitMs}, unless the collector has asked for a pause. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#schedule();
@@ -97,6 +105,7 @@ export class Exporter {
     const cancel = this.parts.clock.after(stopWaitMs, () => late.resolve("late"));
     while (this.#sending !== undefined && (await Promise.race([this.#sending, late.promise])) !== "late");
     cancel();
+    this.#cancelTimer?.();
     for (const { spans } of this.#queue.splice(0)) this.parts.counts.dropped("export_failed", spans);
     this.parts.client.close();
   }
@@ -104,9 +113,13 @@ export class Exporter {
   #schedule(): void {
     const oldest = this.#queue[0];
     if (oldest === undefined || this.#sending !== undefined) return;
-    const isDue = this.#isStopping || (oldest.bytes >= batchBytes && !this.#hasFailed);
-    if (isDue) this.#sendOldest();
-    else this.#cancelTimer ??= this.parts.clock.after(batchDelayMs, () => this.#sendOldest());
+    const { backoffMs = batchDelayMs, requestedMs } = this.#pause ?? {};
+    const isDue = this.#isStopping
+      ? requestedMs === undefined
+      : oldest.bytes >= batchBytes && this.#pause === undefined;
+    if (isDue) return this.#sendOldest();
+    const delayMs = Math.max(backoffMs, Math.min(requestedMs ?? 0, retryDelayMsMax));
+    this.#cancelTimer ??= this.parts.clock.after(delayMs, () => this.#sendOldest());
   }
 
   #sendOldest(): void {
@@ -120,8 +133,8 @@ export class Exporter {
     });
   }
 
-  /** A batch is never sent twice: after a timeout the collector may have it already, and newer spans are waiting. */
-  async #send({ chunks, spans }: Batch): Promise<void> {
+  async #send(batch: Batch): Promise<void> {
+    const { chunks, spans } = batch;
     const { client, counts } = this.parts;
     const scopeSpans = encodeField(scopeSpansTag, concatBytes([this.#scope, ...chunks]));
     try {
@@ -129,15 +142,26 @@ export class Exporter {
         encodeField(resourceSpansTag, concatBytes([this.#resource, scopeSpans])),
       );
       const rejected = Math.min(spans, Math.max(0, Number(partialSuccess?.rejectedSpans ?? 0n)));
-      this.#hasFailed = false;
+      this.#pause = undefined;
       counts.exported(spans - rejected);
       counts.dropped("rejected", rejected);
       if (rejected > 0) this.#warn("the trace collector rejected spans", partialSuccess?.errorMessage);
+      else if (partialSuccess?.errorMessage)
+        this.#warn("the trace collector accepted spans with a warning", partialSuccess.errorMessage);
     } catch (error) {
-      this.#hasFailed = true;
-      counts.dropped("export_failed", spans);
+      this.#backOff(batch, retryDelayMsOf(error));
       this.#warn("could not export spans to the trace collector", messageOf(error));
     }
+  }
+
+  /** A batch is sent again only if the collector asks for that. After a timeout, it may have the batch already. */
+  #backOff(batch: Batch, requestedMs: number | undefined): void {
+    const backoffMs = this.#pause ? Math.min(2 * this.#pause.backoffMs, backoffMsMax) : batchDelayMs;
+    this.#pause = { backoffMs, requestedMs };
+    const isRetried = requestedMs !== undefined && ++batch.attempts < attemptsMax && !this.#isStopping;
+    if (!isRetried) return this.parts.counts.dropped("export_failed", batch.spans);
+    this.#queue.unshift(batch);
+    this.#queuedBytes += batch.bytes;
   }
 
   #warn(message: string, error?: string): void {

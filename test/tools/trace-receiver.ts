@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createServer, type ServerHttp2Session } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { fromBinary } from "@bufbuild/protobuf";
+import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import {
   type Attribute,
   ExportTraceServiceRequestSchema,
@@ -42,6 +43,15 @@ export function spansIn(request: Uint8Array): ReceivedSpan[] {
   );
 }
 
+/** The trailer grpc-status-details-bin with a `RetryInfo`. It is encoded without our schema, so that it tests that too. */
+export function retryInfoTrailer(seconds: number): string {
+  const field = (number: number, bytes: Uint8Array): Uint8Array =>
+    new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(bytes).finish();
+  const duration = new BinaryWriter().tag(1, WireType.Varint).int64(seconds).finish();
+  const type = field(1, Buffer.from("type.googleapis.com/google.rpc.RetryInfo"));
+  return field(3, Buffer.concat([type, field(2, field(1, duration))])).toBase64({ omitPadding: true });
+}
+
 let traces = 0;
 export const callerSpanId = "00f067aa0ba902b7";
 
@@ -55,7 +65,7 @@ export class TraceReceiver {
   readonly spans: ReceivedSpan[] = [];
   /** The bodies of all requests, also of those that were not answered properly. */
   readonly requests: Buffer[] = [];
-  behavior: "working" | "hanging" | "garbage" | "not found" = "working";
+  behavior: "working" | "hanging" | "garbage" | "not found" | "throttling" = "working";
   readonly #server = createServer();
   readonly #sessions = new Set<ServerHttp2Session>();
 
@@ -73,6 +83,11 @@ export class TraceReceiver {
         this.requests.push(body);
         if (this.behavior === "hanging") return;
         if (this.behavior === "not found" || !isExport) return void response.writeHead(404).end("not found");
+        if (this.behavior === "throttling") {
+          const status = { "grpc-status": "8", "grpc-status-details-bin": retryInfoTrailer(2) };
+          const headers = { ":status": 200, "content-type": "application/grpc", ...status };
+          return request.stream.respond(headers, { endStream: true });
+        }
         if (this.behavior === "working") this.spans.push(...spansIn(body));
         response.writeHead(200, { "content-type": "application/grpc" });
         response.addTrailers({ "grpc-status": "0" });
