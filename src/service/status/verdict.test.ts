@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { type Condition, critical, failed, overdue } from "../../base/domain/condition";
 import type { StallCause } from "../../member/stall-detector";
 import { authDifferences } from "./conditions/measured";
 import type { JudgedMember } from "./verdict-types";
@@ -299,4 +300,14 @@ test("a member that still has --force-new-cluster is not told to restart with it
   const text = judge({ self: "1", members, alarms: [] }).reasons.join(" ");
   expect(text).toContain("start n1 once without the flag");
   expect(text).not.toContain("permanently lost");
+});
+
+test("the headline is a critical failure, and otherwise a cause rather than the backups that it delays", () => {
+  const late = failed("backup", "The scheduled backup is overdue.");
+  const headlineOf = (...conditions: Condition[]) =>
+    judge({ self: "1", members: three, alarms: [], conditions }).sentence;
+  expect(headlineOf(late, failed("space", "Nearly full."), critical("standby", "Stopped."))).toBe("Stopped.");
+  expect(headlineOf(late, failed("standby", "Behind."))).toBe("Behind.");
+  expect(headlineOf(late, failed("encryption", "No KMS."))).toBe("No KMS.");
+  expect(headlineOf(overdue("standby", "Not compared."), late)).toBe(late.text);
 });

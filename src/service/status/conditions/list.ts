@@ -1,5 +1,6 @@
 /** The cluster's list of conditions, and what the verdict, doctor, the console and the metrics make of an entry. */
 import type { Condition } from "../../../base/domain/condition";
+import type { ConditionName } from "../../../base/domain/condition-table";
 import { plural } from "../../../base/text/format";
 import { named } from "../verdict-types";
 
@@ -40,10 +41,25 @@ export function foreignPeersIn(conditions: readonly Condition[]): Condition | un
   return conditions.find(({ name, state }) => name === "peers" && state === "failed");
 }
 
+/** Backups also fail as a result of other problems, such as a full disk or a standby that is behind. */
+const backupConditions: ReadonlySet<string> = new Set<ConditionName>([
+  "backup",
+  "backup-flags",
+  "backup-verification",
+  "trial-restore",
+  "recovery-space",
+]);
+
+/** Orders conditions that have the same outcome. The first one becomes the verdict's headline. */
+function urgencyOf({ name, critical }: Condition): number {
+  if (critical === true) return 2;
+  return backupConditions.has(name) ? 0 : 1;
+}
+
 /** Groups the conditions that several members report alike. The worst come first. */
 export function grouped(conditions: readonly Condition[]): Condition[][] {
   const rank = (condition: Condition): number => outcomes.indexOf(outcomeOf(condition));
-  const sorted = conditions.toSorted((a, b) => rank(a) - rank(b));
+  const sorted = conditions.toSorted((a, b) => rank(a) - rank(b) || urgencyOf(b) - urgencyOf(a));
   return [...Map.groupBy(sorted, (one) => [one.name, rank(one), one.text, one.remedy].join("\n")).values()];
 }
 
