@@ -142,10 +142,15 @@ export function recoveryAdvice(deployment: Deployment, survivor: string): string
   return `If those members or their data are permanently lost, restart ${restart}. If no member has its data, ${totalLossAdvice(deployment)}.`;
 }
 
-export function freeSpaceAdvice(deployment: Deployment): string {
-  return `Find unused keys with keelson space, delete them, and run keelson space compact now. Or raise ${settingName(deployment, "quota-backend-bytes")}.`;
+/** A standby cannot delete keys, and its history is what it is for. */
+export function freeSpaceAdvice(deployment: Deployment, isStandby: boolean): string {
+  const quota = settingName(deployment, "quota-backend-bytes");
+  return isStandby
+    ? `Raise ${quota}, or run keelson space compact now, which discards the standby's history.`
+    : `Find unused keys with keelson space, delete them, and run keelson space compact now. Or raise ${quota}.`;
 }
 
+/** Not for a standby, which exists to retain history. */
 export function compactionAdvice(deployment: Deployment): string {
   const name = settingName(deployment, "auto-compaction-retention");
   return deployment === "helm" ? `Set ${name} to 1h.` : `Start all members with ${name}=1h.`;

@@ -2,7 +2,7 @@
 import { spanOf, written } from "../../base/text/format";
 import type { Stall, StallCause } from "../../member/stall-detector";
 import { isFreezeAlarm, unfreezeAdvice } from "../../base/domain/migration-freeze";
-import { type Deployment, freeSpaceAdvice, settingName } from "./advice";
+import { type Deployment, freeSpaceAdvice } from "./advice";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {
@@ -84,21 +84,14 @@ function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment, isSta
     ({ isDiskFull, databaseBytes = 0, quotaBytes = Infinity }) =>
       isDiskFull === undefined || databaseBytes >= quotaBytes / 2,
   );
-  if (mayBeFull && isStandby) {
-    const quota = settingName(deployment, "quota-backend-bytes");
-    return {
-      cause: "quota",
-      word,
-      sentence: "The database is full: the standby cannot store its source's writes.",
-      reasons: [`Raise ${quota}, or run keelson space compact now. The alarm then clears automatically.`],
-    };
-  }
   if (mayBeFull) {
     return {
       cause: "quota",
       word,
-      sentence: "The database is full: puts are rejected, but reads and deletes still work.",
-      reasons: [`${freeSpaceAdvice(deployment)} The alarm then clears automatically.`],
+      sentence: isStandby
+        ? "The database is full: the standby cannot store its source's writes."
+        : "The database is full: puts are rejected, but reads and deletes still work.",
+      reasons: [`${freeSpaceAdvice(deployment, isStandby)} The alarm then clears automatically.`],
     };
   }
   return {

@@ -186,3 +186,18 @@ test("doctor claims no tolerance while the followers cannot reach each other", (
     text: expect.stringContaining("Can lose 0 of 3 voting members. The connection between m2 and m3 is down"),
   });
 });
+
+test("a standby is advised neither to limit its history nor to delete keys", () => {
+  const report = reportWith({
+    standby: { state: "following" },
+    databaseBytes: 900,
+    alarms: [{ type: "nospace", member: "2" }],
+  });
+  const members = report.members.map((member) => ({
+    ...member,
+    machine: { ...machine, autoCompaction: false },
+  }));
+  const findings = examineCluster({ overview: { ...report, members }, problems: [] });
+  expect(JSON.stringify(findings)).toContain("Raise --quota-backend-bytes");
+  expect(JSON.stringify(findings)).not.toMatch(/auto-compaction-retention|delete them/);
+});

@@ -44,6 +44,7 @@ import {
   judgeSpace,
   judgeVoters,
   noAlarms,
+  retainingStandby,
   uncompactedSinceRestore,
 } from "../../../service/status/conditions/rules";
 import { isCompactedByRestore } from "../../../service/status/restored-history";
@@ -142,7 +143,7 @@ async function examineState(
   options: ServerOptions,
   hasSettings: boolean,
 ): Promise<Condition[]> {
-  const { dataDirectory, autoCompaction, quotaBytes = 0, settingOrigins } = options;
+  const { dataDirectory, quotaBytes = 0, settingOrigins } = options;
   const { revision, compactedRevision, featureLevel, timeMs } = state;
   const nowMs = Date.now();
   const nameOf = (id: bigint): string =>
@@ -152,6 +153,7 @@ async function examineState(
   const schedule = scheduleIn(state.namedRecords, dataDirectory);
   const last = lastBackupOf([schedule?.newest, placed(await lastSnapshotIn(dataDirectory), "this member")]);
   const deployment = isManaged(dataDirectory) ? "managed" : "static";
+  const isStandby = state.standby.active !== undefined;
   const voters = state.cluster.configuration().voters.length;
   const sizes = {
     databaseBytes: state.sizes().totalBytes,
@@ -185,11 +187,16 @@ async function examineState(
       state.cluster
         .alarms()
         .map(({ alarm, memberID }) =>
-          judgeAlarm(alarm === AlarmType.NOSPACE ? "nospace" : "corrupt", nameOf(memberID), deployment),
+          judgeAlarm(
+            alarm === AlarmType.NOSPACE ? "nospace" : "corrupt",
+            nameOf(memberID),
+            deployment,
+            isStandby,
+          ),
         ),
       noAlarms,
     ),
-    judgeSpace(undefined, sizes, deployment),
+    judgeSpace(undefined, sizes, deployment, isStandby),
     timeMs > nowMs + 1_000
       ? warning(
           "clock",
@@ -206,10 +213,15 @@ async function examineState(
           "versions",
           `Keelson ${keelsonVersion} can open this directory (feature level ${featureLevel}).`,
         ),
-    autoCompaction === undefined ? history : autoCompacting,
+    compactionOf(options, isStandby, history),
     // The schedule is not checked: a stopped member's data cannot show whether backups are on time now.
     judgeBackup(last && { ...last, ageMs: nowMs - last.takenAtMs }, undefined, deployment),
   ];
+}
+
+function compactionOf({ autoCompaction }: ServerOptions, isStandby: boolean, history: Condition): Condition {
+  if (autoCompaction !== undefined) return autoCompacting;
+  return isStandby ? retainingStandby : history;
 }
 
 function checkStopped(directory: string): void {

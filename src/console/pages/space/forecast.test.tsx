@@ -37,3 +37,10 @@ test("no date is forecast for history that automatic compaction limits", () => {
   );
   expect(text).toMatch(/^Growth is limited by automatic compaction.*retains 1 h\.$/);
 });
+
+test("a standby is advised to raise its quota, not to discard its history", () => {
+  const cause = { prefix: "", bytes: 100, newKeyBytes: 1 };
+  const text = words(<Forecast sizes={growing} cause={cause} auto={undefined} isStandby />);
+  expect(text).toEndWith("increase --quota-backend-bytes.");
+  expect(text).not.toMatch(/compact/i);
+});

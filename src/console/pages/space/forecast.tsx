@@ -54,12 +54,14 @@ export function Forecast({
   auto,
   quotaKeepMs,
   deployment = "static",
+  isStandby = false,
 }: {
   readonly sizes: Sizes;
   readonly cause: Cause | undefined;
   readonly auto: SpaceService["autoCompaction"];
   readonly quotaKeepMs?: number | undefined;
   readonly deployment?: Deployment;
+  readonly isStandby?: boolean;
 }): Html {
   const full = fullIn(sizes);
   const { growthSpanMs, growthBytesPerDay } = sizes;
@@ -68,7 +70,8 @@ export function Forecast({
     return (
       <Verdict head={full.limit === "disk" ? "The disk is full" : "The database quota is exhausted"}>
         <p>
-          Delete keys that you no longer need, then <a href="/ui/space/compact">compact the history</a>.
+          {isStandby ? "Add space, or" : "Delete keys that you no longer need, then"}{" "}
+          <a href="/ui/space/compact">compact the history</a>.
         </p>
       </Verdict>
     );
@@ -122,32 +125,47 @@ export function Forecast({
       }
     >
       <p>{pace}</p>
-      {!isHistory ? (
-        <p>
-          Compaction does not remove current keys. Delete unused keys, or{" "}
-          {full?.limit === "disk" ? (
-            "add disk space"
-          ) : (
-            <Prose text={`increase ${settingName(deployment, "quota-backend-bytes")}`} />
-          )}
-          .
-        </p>
-      ) : auto === undefined ? (
-        <p>
-          Automatic compaction is off. <a href="/ui/space/compact">Compact now</a>.{" "}
-          <Prose text={compactionAdvice(deployment)} />
-        </p>
-      ) : (
-        <p>
-          {`Automatic compaction ${retentionOf(auto)}, which limits this growth. If space is still likely to run out, `}
-          <a href="/ui/space/compact">compact now</a> and lower{" "}
-          <Prose text={settingName(deployment, "auto-compaction-retention")} />.
-        </p>
-      )}
+      <Remedy {...{ isHistory, isStandby, auto, deployment }} isDiskLimit={full?.limit === "disk"} />
       {isHistory && full?.limit === "quota" && quotaKeepMs !== undefined && (
         <p class="muted">{`When the database reaches 80 % of its quota, history older than ${written(spanOf(quotaKeepMs))} is compacted automatically, which may free enough space.`}</p>
       )}
     </Verdict>
+  );
+}
+
+interface Growth {
+  /** Whether the history grows more than the current keys. */
+  readonly isHistory: boolean;
+  readonly isDiskLimit: boolean;
+  readonly isStandby: boolean;
+  readonly auto: SpaceService["autoCompaction"];
+  readonly deployment: Deployment;
+}
+
+function Remedy({ isHistory, isDiskLimit, isStandby, auto, deployment }: Growth): Html {
+  const quota = settingName(deployment, "quota-backend-bytes");
+  const enlarge = <Prose text={isDiskLimit ? "add disk space" : `increase ${quota}`} />;
+  if (!isHistory)
+    return (
+      <p>
+        Compaction does not remove current keys. Delete unused keys{isStandby && " on the source"}, or{" "}
+        {enlarge}.
+      </p>
+    );
+  if (auto !== undefined)
+    return (
+      <p>
+        {`Automatic compaction ${retentionOf(auto)}, which limits this growth. If space is still likely to run out, `}
+        <a href="/ui/space/compact">compact now</a> and lower{" "}
+        <Prose text={settingName(deployment, "auto-compaction-retention")} />.
+      </p>
+    );
+  if (isStandby) return <p>A standby retains its source's history. To retain more of it, {enlarge}.</p>;
+  return (
+    <p>
+      Automatic compaction is off. <a href="/ui/space/compact">Compact now</a>.{" "}
+      <Prose text={compactionAdvice(deployment)} />
+    </p>
   );
 }
 

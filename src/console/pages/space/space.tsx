@@ -72,6 +72,7 @@ export const spacePage: Page = {
                   auto={space.autoCompaction}
                   quotaKeepMs={space.quotaKeepMs}
                   deployment={request.services.status.view(call).deployment}
+                  isStandby={request.services.status.view(call).standby !== undefined}
                 />
               </Live>
             </>

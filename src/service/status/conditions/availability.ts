@@ -36,7 +36,12 @@ export function availabilityConditions(
   const { alarms, members } = report;
   const [answering, deployment] = [answeringIn(report), deploymentIn(report)];
   const raised = alarms.map(({ type, member }) =>
-    judgeAlarm(type, members.find(({ id }) => id === member)?.name || member, deployment),
+    judgeAlarm(
+      type,
+      members.find(({ id }) => id === member)?.name || member,
+      deployment,
+      report.standby !== undefined,
+    ),
   );
   return [
     quorum(report, deployment),

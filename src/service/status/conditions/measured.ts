@@ -28,6 +28,7 @@ import {
   judgeOpenFiles,
   judgeSpace,
   noCertificates,
+  retainingStandby,
   uncompactedSinceRestore,
 } from "./rules";
 
@@ -50,7 +51,7 @@ export function measuredConditions(facts: ReportFacts, isCompactedByRestore = fa
   const [members, deployment, nowMs] = [answeringIn(facts), deploymentIn(facts), Date.parse(facts.time)];
   const last = lastBackup && { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) };
   const sizes = worstFirst(members, ({ figures }) => figures.databaseBytes).map((member) =>
-    judgeSpace(nameOf(member), member.figures, deployment),
+    judgeSpace(nameOf(member), member.figures, deployment, facts.standby !== undefined),
   );
   return [
     ...disk(members),
@@ -169,7 +170,7 @@ function sharedCas(members: readonly Answering[]): Condition[] {
 }
 
 function compaction(
-  { members, revision, compactedRevision, compactedAt, time }: ReportFacts,
+  { members, revision, compactedRevision, compactedAt, time, standby }: ReportFacts,
   deployment: Deployment,
   isCompactedByRestore: boolean,
 ): Condition {
@@ -177,6 +178,7 @@ function compaction(
   const on = members.filter(({ machine }) => machine?.autoCompaction === true);
   if (off.length === 0) return on.length === 0 ? untold("compaction") : autoCompacting;
   if (on.length > 0) return warning("compaction", `Automatic compaction is disabled on ${names(off)}.`);
+  if (standby !== undefined) return retainingStandby;
   const lead = "Automatic compaction is disabled. ";
   if (isCompactedByRestore) return uncompactedSinceRestore(lead, deployment);
   const ageMs = compactedAt === null ? undefined : Date.parse(time) - Date.parse(compactedAt);

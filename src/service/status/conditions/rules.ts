@@ -39,7 +39,12 @@ export function judgeFsync(where: string, p99Ms: number): Condition {
 type Sizes = Pick<Figures, "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "diskFreeShare">;
 
 /** `who` is the member's name, or undefined for a stopped member's directory. */
-export function judgeSpace(who: string | undefined, sizes: Sizes, deployment: Deployment): Condition {
+export function judgeSpace(
+  who: string | undefined,
+  sizes: Sizes,
+  deployment: Deployment,
+  isStandby = false,
+): Condition {
   const { databaseBytes, quotaBytes, diskFreeBytes: freeBytes, diskFreeShare = 1 } = sizes;
   const { quotaWarningShare, freeWarningBytes, freeCriticalShare } = space.levels;
   const share = quotaBytes ? databaseBytes / quotaBytes : 0;
@@ -60,7 +65,7 @@ export function judgeSpace(who: string | undefined, sizes: Sizes, deployment: De
   ];
   if (risks.length > 0)
     return {
-      ...failed("space", text, isShort ? undefined : freeSpaceAdvice(deployment) + advice),
+      ...failed("space", text, isShort ? undefined : freeSpaceAdvice(deployment, isStandby) + advice),
       summary: risks.join(" "),
     };
   if (quotaBytes && freeBytes !== null && quotaBytes > databaseBytes + freeBytes) {
@@ -150,14 +155,19 @@ export function judgeVoters(voters: number, deployment: Deployment): Condition {
 export const noAlarms = verified("alarms", "No active alarms.");
 export const noCertificates = verified("certificates", "No certificates are in use.");
 export const autoCompacting = verified("compaction", "Automatic compaction is enabled.");
+/** A retention period would discard the history that a standby is for. The condition `space` watches its size. */
+export const retainingStandby = verified(
+  "compaction",
+  "A standby needs no automatic compaction, because it retains its source's history.",
+);
 
 /** `who` is the name of the alarm's member, or its id if it is not in the cluster. */
-export function judgeAlarm(type: string, who: string, deployment: Deployment): Condition {
+export function judgeAlarm(type: string, who: string, deployment: Deployment, isStandby: boolean): Condition {
   if (isFreezeAlarm({ type, member: who.padStart(16, "0") }))
     return critical("alarms", "Frozen by a migration: writes are rejected.", unfreezeAdvice);
   const fix =
     type === "nospace"
-      ? `${freeSpaceAdvice(deployment)} If the disk is full, free up space on it. The alarm then clears automatically. If a client raised the alarm or the member is down, run keelson ctl alarm disarm.`
+      ? `${freeSpaceAdvice(deployment, isStandby)} If the disk is full, free up space on it. The alarm then clears automatically. If a client raised the alarm or the member is down, run keelson ctl alarm disarm.`
       : `${replaceAdvice(deployment, who)} Then run keelson ctl alarm disarm.`;
   return critical("alarms", `A ${type.toUpperCase()} alarm is active for ${who}.`, fix);
 }
