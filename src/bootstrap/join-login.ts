@@ -4,7 +4,7 @@ import { GrpcClient, Unreachable } from "../client/grpc-client";
 import { names } from "../client/names";
 import type { ClientTls } from "../client/tls";
 import { GrpcCode, StoreError } from "../base/errors";
-import { onlySecretOf, pasteWarningOf, readSmallFile } from "../base/files/secret-file";
+import { onlySecretOf, passwordWarningOf, readSmallFile } from "../base/files/secret-file";
 import type { JoinLogin } from "../config/server-options";
 import type { JoinIo } from "./join";
 
@@ -58,7 +58,7 @@ function passwordOf({ user, password, passwordFile }: JoinLogin, warn?: Warn): s
   }
   return withContext(`--join-password-file: ${passwordFile}`, () => {
     const read = onlySecretOf(readSmallFile(passwordFile), "password");
-    const warning = pasteWarningOf(read, "password");
+    const warning = passwordWarningOf(read, user);
     if (warning !== undefined) warn?.(`--join-password-file: ${passwordFile}: ${warning}`);
     return read;
   });

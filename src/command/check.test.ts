@@ -154,3 +154,57 @@ test("--secure warns that allowed names do not make a certificate mandatory", ()
   expect(check(flags)).toMatchObject({ code: 0, error: expect.stringContaining("add --client-cert-auth") });
   expect(check([...flags, "--client-cert-auth"]).error).toBe("");
 });
+
+test.each([
+  ["--standby-of=m1=http://a:2379,m2=http://b:2379", "without member names"],
+  ["--standby-of=a:2379,b:2380", "peer port"],
+  ["--standby-of=/var/backups/keelson", "use --restore-from"],
+  ["--standby-of=true", "not true or false"],
+  ["--standby-of=http://0.0.0.0:2379", "not the one that it listens on"],
+  ["--standby-user=/etc/keelson/password", "not a path"],
+  ["--join=http://a:2380", "peer port"],
+  ["--join-user=./password --join=http://a:2379", "not a path"],
+  ["--peers=a:2379,b:2379,c:2379", "client port"],
+  ["--force-new-cluster-on=true --peers=a,b,c", "name of a member"],
+  ["--discovery-srv=srv:_etcd-server._tcp.example.com", "only the domain"],
+  ["--restore-from=a:2379", "use --standby-of"],
+  ["--s3-region=https://s3.example", "--s3-endpoint"],
+  ["--data-dir=s3://bucket/data", "not a URL"],
+  ["--audit-log=true", "used as a file name"],
+  ["--peer-cert-allowed-hostname=https://a:2380", "omit the scheme"],
+])("%s has the form of a related flag, and causes a warning", (line, expected) => {
+  const command = parseCommandLine(["--check", ...line.split(" ")], {});
+  const warning = expect.stringMatching(`^${line.split("=")[0]}: .*${expected}`);
+  expect(command).toMatchObject({ kind: "check", warnings: expect.arrayContaining([warning]) });
+});
+
+test.each(["a,https://b:2379,[::1]:22380", "unix:///run/a=b.sock", "10.0.0.0:2379", "fe80::1"])(
+  "--standby-of=%s causes no warning",
+  (endpoints) => {
+    expect(check([`--standby-of=${endpoints}`])).toMatchObject({ code: 0, error: "" });
+  },
+);
+
+test.each([
+  ["--standby-of=a:2379,root:hunter2", "NAME:PASSWORD"],
+  ["--standby-of=a:2379 --standby-user=root:hunter2", "must be only a name"],
+])("%s is refused without repeating the password", (line, expected) => {
+  const command = parseCommandLine(["--check", ...line.split(" ")], {});
+  expect(JSON.stringify(command)).not.toContain("hunter2");
+  expect(command).toMatchObject({ kind: "refused", line: expect.stringContaining(expected) });
+});
+
+test.each([
+  ["root:hunter2", "NAME:PASSWORD"],
+  ['"hunter2"', "enclosed in quotes"],
+])("a standby's password file with %s causes a warning", (content, expected) => {
+  const file = join(directory, "standby-password");
+  writeFileSync(file, content);
+  const { code, out, error } = check([
+    "--standby-of=a",
+    "--standby-user=root",
+    `--standby-password-file=${file}`,
+  ]);
+  expect([code, error]).toEqual([0, expect.stringContaining(expected)]);
+  expect(out + error).not.toContain("hunter2");
+});

@@ -1,5 +1,6 @@
 /** `keelson --check`: shows the effective settings and where each comes from. It starts nothing and changes nothing. */
 import { isDeletedMount } from "../base/files/file-mount";
+import { passwordWarningOf } from "../base/files/secret-file";
 import { attempt, withContext } from "../base/attempt";
 import { messageOf } from "../base/errors";
 import { downgradeProblem, refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
@@ -103,6 +104,7 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
       warn(
         `${problem}. A standby cannot connect to its source until this is fixed; after a promotion, remove the --standby-* flags`,
       );
+    warnings.push(...standbyPasswordWarnings(options));
     return { warnings: [...warnings, ...standbyValidityWarnings(options), ...certificateWarnings(options)] };
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
@@ -128,6 +130,13 @@ export function standbyFileProblems({ standby }: ServerOptions): string[] {
       return messageOf(error);
     }
   });
+}
+
+/** An unreadable file is reported separately. */
+function standbyPasswordWarnings({ standby }: ServerOptions): string[] {
+  const login = standby && attempt(() => readStandbyLogin(standby));
+  const warning = login && passwordWarningOf(login.password, login.name);
+  return warning === undefined ? [] : [`--standby-password-file: ${warning}`];
 }
 
 /** Warns of --standby-* certificates that are expired or not valid yet. Unreadable files are reported separately. */

@@ -4,6 +4,7 @@ import { BadUsage, inPlace, type Setting } from "./bad-usage";
 import { BadValue, type Secrecy } from "./flag-types";
 import { type FlagName, flagOf, isFlagName } from "./flags";
 import { literalTextHint } from "./literal-text";
+import { relatedFormHint } from "./related-forms";
 import { goneNames, oldNames } from "./old-names";
 import { admitted } from "./secret-settings";
 
@@ -124,6 +125,8 @@ export function parseSetting(name: FlagName, setting: Setting, warnings: string[
       (typeof value === "string" || literalTextHint(setting.text.trim()) !== undefined)
     )
       warn(hint);
+    const formHint = relatedFormHint(name, setting.text);
+    if (formHint !== undefined) warn(formHint);
     return value;
   } catch (error) {
     if (!(error instanceof BadValue)) throw error;

@@ -1,5 +1,5 @@
 /** Reads `--standby-of` and the credentials for that source. */
-import { withContext } from "../base/attempt";
+import { attempt, withContext } from "../base/attempt";
 import { onlySecretOf, readSmallFile } from "../base/files/secret-file";
 import type { Login } from "../client/grpc-client";
 import { isSecure } from "../client/server-address";
@@ -28,12 +28,19 @@ export function readStandbySettings(
     if (given !== undefined) warnings.push(`--${given} has no effect without --standby-of`);
     return undefined;
   }
+  if (values["standby-user"].includes(":"))
+    refuse("standby-user", "must be only a name; put the password into --standby-password-file");
   for (const [one, other] of [["standby-cert", "standby-key"], loginFlags] as const) {
     if (values[one] !== "" && values[other] === "") refuse(one, `requires --${other}`);
     if (values[one] === "" && values[other] !== "") refuse(other, `requires --${one}`);
   }
   if (values["standby-of"].includes("@"))
     refuse("standby-of", "must not contain credentials; use --standby-user and --standby-password-file");
+  if (values["standby-of"].split(",").some(mayBeLogin))
+    refuse(
+      "standby-of",
+      "expected client endpoints, such as etcd-1:2379; NAME:PASSWORD, dns:NAME and srv:NAME are not supported",
+    );
   const tlsFlag = tlsFlags.find((name) => values[name] !== "");
   const endpoints = inPlace("--standby-of", () =>
     parseClientEndpoints(values["standby-of"], tlsFlag !== undefined),
@@ -42,10 +49,13 @@ export function readStandbySettings(
     refuse(tlsFlag, "requires https endpoints in --standby-of");
   const [caFile, certFile, keyFile] = tlsFlags.map((name) => values[name] || undefined);
   const name = values["standby-user"];
-  if (name.includes(":"))
-    refuse("standby-user", "must be only a name; put the password into --standby-password-file");
   const login = name === "" ? undefined : { name, passwordFile: values["standby-password-file"] };
   return { endpoints, tls: { caFile, certFile, keyFile }, login };
+}
+
+/** The usual error for an invalid endpoint would repeat the password. */
+function mayBeLogin(item: string): boolean {
+  return /^[^:/]+:(?!\/\/)/.test(item) && attempt(() => parseClientEndpoints(item)) === undefined;
 }
 
 export function readStandbyLogin({ login }: StandbySettings): Login | undefined {

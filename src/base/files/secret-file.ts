@@ -52,6 +52,13 @@ export function pasteWarningOf(secret: string, what: string): string | undefined
   return mistake && `the ${what} is used exactly as written, but it ${mistake}`;
 }
 
+/** Like {@link pasteWarningOf}, for the content of the password file of `user`. */
+export function passwordWarningOf(password: string, user: string): string | undefined {
+  return password.startsWith(`${user}:`)
+    ? "the password is used exactly as written, but it begins with the user name, as in NAME:PASSWORD; keep only the password"
+    : pasteWarningOf(password, "password");
+}
+
 /** Whether a text consists of lines such as NAME=value, apart from comments. */
 export function isEnvironmentFile(text: string): boolean {
   const lines = secretLinesOf(text);
