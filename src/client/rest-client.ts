@@ -39,6 +39,7 @@ export interface Problem {
   readonly type?: unknown;
   readonly detail?: unknown;
   readonly fix?: unknown;
+  readonly reason?: unknown;
   readonly outcome?: unknown;
   readonly sealedCause?: unknown;
   readonly etcd?: { readonly message?: unknown } | null;

@@ -8,6 +8,7 @@ import {
 import { joinSentences } from "../base/text/sentences";
 import { Failure } from "./framework/failure";
 import { groupedByCause, refusalOf, type Remote } from "./inspect/remote";
+import { loginAdviceOf } from "./login-advice";
 import { safe } from "./inspect/screen";
 
 export interface RestRequest extends RequestExtras {
@@ -107,11 +108,10 @@ function isGatewayError({ status, problem }: RestResponse<unknown>): boolean {
 
 function reasonOf(response: RestResponse<unknown>, { showsFix }: RestRequest): string {
   if (isGatewayError(response)) return `HTTP ${response.status}, probably from a proxy or load balancer.`;
-  const { type, detail, fix } = response.problem ?? {};
-  if (typeof detail !== "string" || response.status === 401) return refusalOf(response);
+  const { detail, fix } = response.problem ?? {};
+  const isDenied = response.status === 403 || loginAdviceOf(response) !== undefined;
+  if (typeof detail !== "string" || isDenied) return refusalOf(response);
   if (showsFix && typeof fix === "string" && [400, 413].includes(response.status))
     return joinSentences(detail, fix);
-  return type === "urn:keelson:problem:permission-denied"
-    ? joinSentences(detail, "Run the command as a user with the required role.")
-    : detail;
+  return detail;
 }

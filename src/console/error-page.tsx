@@ -39,7 +39,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
                   : "The change may have been applied. Check the current state before you retry."}
               </p>
             )}
-            <ProseParagraph text={problem.details.fix ?? fixesHere[problem.kind] ?? fix} />
+            <ProseParagraph text={problem.ownFix ?? fixesHere[problem.kind] ?? fix} />
           </NoticeBox>
         </div>
         {lacksToken && (

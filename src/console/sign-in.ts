@@ -2,8 +2,9 @@
 import type { Audit } from "../api/audit";
 import { admin, nobody } from "../api/caller";
 import { PlainCall } from "../api/plain-call";
+import { loginRefusals } from "../base/domain/login-refusal";
 import { isRefusal } from "../base/errors";
-import type { AdminAccess } from "../transport/http/access/admin-access";
+import { type AdminAccess, wrongPasswordProblemOf } from "../transport/http/access/admin-access";
 import type { Answer } from "../api/http/answer";
 import { Problem } from "../api/http/problem";
 import { loginPage, loginPath } from "./login";
@@ -74,13 +75,9 @@ export class SignIn {
       const stamp = await access.logins!.signIn(user, secret, visit.node.remote);
       return await sessions.ofUser(visit.origin, user, stamp);
     } catch (error) {
-      if (isRefusal(error, "authFailed", "noPasswordUser"))
-        return new Problem("unauthorized", "Invalid user name or password.");
-      if (!isRefusal(error, "tooManyLogins")) throw error;
-      return new Problem(
-        "too-many-requests",
-        "Too many failed sign-in attempts from this address. Try again in a minute.",
-      );
+      const problem = formProblemOf(error);
+      if (problem === undefined) throw error;
+      return problem;
     }
   }
 
@@ -98,4 +95,21 @@ export class SignIn {
     audit.record({ caller: access.needsUser ? access.logins!.root : admin, remote: node.remote }, event);
     return sessions.ofToken(origin);
   }
+}
+
+/** What the login form shows for a refused password. It shows only the message, so that includes any advice. */
+function formProblemOf(error: unknown): Problem | undefined {
+  if (isRefusal(error, "noPasswordUser"))
+    return new Problem("unauthorized", `This user has no password. ${loginRefusals["no-password"].fix}`);
+  if (isRefusal(error, "standbyPasswords"))
+    return new Problem(
+      "unavailable",
+      `Password logins are suspended on this standby. ${loginRefusals["passwords-suspended"].fix} If it is not, sign in as root over loopback.`,
+    );
+  if (isRefusal(error, "tooManyLogins"))
+    return new Problem(
+      "too-many-requests",
+      "Too many failed sign-in attempts from this address. Try again in a minute.",
+    );
+  return wrongPasswordProblemOf(error);
 }

@@ -112,6 +112,7 @@ export const ProblemShape = Type.Object(
     status: Type.Integer(),
     detail: Type.String(),
     fix: Type.String({ description: "Suggested action." }),
+    reason: Type.Optional(text("Why a login was refused, such as wrong-password or revoked-certificate.")),
     requestId: Type.String(),
     etcd: Type.Optional(
       Type.Object(

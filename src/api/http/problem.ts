@@ -4,6 +4,7 @@
  */
 import { fromBinaryString, utf8Text } from "../../base/bytes";
 import { GrpcCode, QuotaError, type RefusalName, StoreError } from "../../base/errors";
+import { type LoginRefusal, loginRefusals } from "../../base/domain/login-refusal";
 import type { QuotaBreach } from "../../base/domain/quota";
 
 const kindOf = (status: number, title: string, fix: string) => ({ status, title, fix }) as const;
@@ -115,6 +116,8 @@ export type ProblemKind = keyof typeof problemKinds;
 /** Optional parts of a problem. */
 interface ProblemDetails {
   readonly fix?: string;
+  /** Why a login was refused. It determines the advice, unless `fix` is set. */
+  readonly reason?: LoginRefusal | undefined;
   /** Further fields of the document, besides the standard ones. */
   readonly more?: Readonly<Record<string, unknown>>;
   readonly headers?: Readonly<Record<string, string>>;
@@ -138,6 +141,12 @@ export class Problem extends Error {
     return problemKinds[this.kind].status;
   }
 
+  /** The advice that replaces the default of the problem's kind, if any. */
+  get ownFix(): string | undefined {
+    const { fix, reason } = this.details;
+    return fix ?? (reason && loginRefusals[reason].fix);
+  }
+
   /** True if the request certainly had no effect. False if a write may have been applied despite the error. */
   get definite(): boolean {
     return this.details.cause?.definite ?? this.kind !== "internal";
@@ -151,13 +160,14 @@ export function problemDocument(
   write: boolean,
 ): Record<string, unknown> {
   const { status, title, fix } = problemKinds[problem.kind];
-  const { cause } = problem.details;
+  const { cause, reason } = problem.details;
   return {
     type: `urn:keelson:problem:${problem.kind}`,
     title,
     status,
     detail: problem.message,
-    fix: problem.details.fix ?? fix,
+    fix: problem.ownFix ?? fix,
+    ...(reason === undefined ? {} : { reason }),
     requestId,
     ...(cause === undefined ? {} : { etcd: { code: cause.code, message: cause.message } }),
     ...(write ? { outcome: problem.definite ? "not-applied" : "unknown" } : {}),
@@ -253,6 +263,18 @@ const fixOfRefusal: Partial<Record<RefusalName, string>> = {
   rollbackNotFound: "Check the key's history to see whether the change was rolled back.",
 };
 
+const reasonOfRefusal: Partial<Record<RefusalName, LoginRefusal>> = {
+  userEmpty: "no-credentials",
+  authFailed: "wrong-password",
+  noPasswordUser: "no-password",
+  standbyPasswords: "passwords-suspended",
+  tooManyLogins: "throttled",
+  certificateRevoked: "revoked-certificate",
+  invalidAuthToken: "invalid-token",
+  authOldRevision: "invalid-token",
+  tokenExpired: "provider-token",
+};
+
 /** Value of the Retry-After header, in seconds, for problems that may soon be over. */
 const retryAfterSeconds: Partial<Record<ProblemKind, string>> = {
   "too-many-requests": "1",
@@ -264,7 +286,13 @@ const retryAfterSeconds: Partial<Record<ProblemKind, string>> = {
 export function problemOf(error: StoreError, more: ProblemDetails = {}): Problem {
   const kind = (error.refusal && kindOfRefusal[error.refusal]) ?? kindByCode[error.code];
   const fix = error.refusal && fixOfRefusal[error.refusal];
-  return new Problem(kind, error.message, { ...(fix === undefined ? {} : { fix }), ...more, cause: error });
+  const reason = error.refusal && reasonOfRefusal[error.refusal];
+  return new Problem(kind, error.message, {
+    ...(fix === undefined ? {} : { fix }),
+    reason,
+    ...more,
+    cause: error,
+  });
 }
 
 /** Headers of a problem's answer. */

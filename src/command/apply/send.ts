@@ -10,6 +10,7 @@ import { Failure } from "../framework/failure";
 import type { ValuesOf } from "../framework/flag";
 import { type remoteFlags, timerDuration } from "../inspect/remote";
 import { safe } from "../inspect/screen";
+import { loginAdviceOf } from "../login-advice";
 
 const timeoutBaseMs = 30_000;
 /** The member compares and hashes the passwords one after another. */
@@ -87,7 +88,8 @@ function refusalOf({ status, text, problem }: RestResponse<unknown>, { dryRun }:
     return "the server requires TLS; pass --cluster-secret-file, --certs-dir or --cacert";
   if (status === 404 || typeof detail !== "string")
     return `HTTP ${status}: this endpoint does not serve the REST API of Keelson 0.3.0 or later`;
-  if (status === 401) return joinSentences(detail, "Pass --user with the current password, or --token-file.");
+  const loginAdvice = loginAdviceOf({ status, problem });
+  if (loginAdvice !== undefined) return joinSentences(detail, loginAdvice);
   if (outcome === "unknown" && !dryRun) return joinSentences(detail, unknownOutcome);
   return status === 400 || typeof fix !== "string" ? detail : joinSentences(detail, fix);
 }

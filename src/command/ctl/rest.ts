@@ -7,6 +7,7 @@ import type { CommandLine } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
 import { exit } from "./failure";
+import { loginAdviceOf } from "../login-advice";
 
 /** The part of a `Session` that is needed here. */
 export interface RestSession {
@@ -70,7 +71,7 @@ export async function requestJson<Body>(
       throw new Failure(exit.error, safe(`${source}: ${error.message}; ${hint}`));
     });
   if (body !== undefined) return body;
-  const fix = status === 401 ? "Pass --user or --token-file." : problem?.fix;
+  const fix = loginAdviceOf({ status, problem }) ?? problem?.fix;
   const reason =
     status === 404 || typeof problem?.detail !== "string"
       ? unsupported

@@ -193,23 +193,30 @@ export class Session extends Printer {
     const refusal = error instanceof Failure ? error.cause : error;
     const hint = this.line.flags.has("confirm") ? confirmationHint(refusal) : undefined;
     if (hint !== undefined) return new Failure(exit.error, `${errorText(error)}\n${hint}`);
-    const user = this.#client?.options.login?.name;
-    const hasJwt = isJwt(this.#client?.options.token?.() ?? "");
-    let cause: string | undefined;
-    if (wasRefused(refusal, "permissionDenied"))
-      cause = `${hasJwt ? "the token's user" : (user ?? "the certificate's user")} has no role that permits this`;
-    else if (wasRefused(refusal, "invalidAuthToken") && hasJwt)
-      cause = "the token in --token-file was rejected; the member's log has the reason";
-    else if (wasRefused(refusal, "authFailed")) cause = "check the user name and password";
-    else if (wasRefused(refusal, "userEmpty") && user === undefined && this.line.arguments[0] !== "")
-      cause = this.line.given("token-file")
-        ? "the content of --token-file is not a JWT, and the admin token works only for REST; correct the file, or pass --user"
-        : "authentication required; pass --user";
+    const cause = this.#denialCauseOf(refusal);
     if (cause === undefined || this.isLink || this.#client?.endpoint === undefined) return error;
     return new Failure(
       error instanceof Failure ? error.exitCode : exit.error,
       `${errorText(error)} (${this.#client.endpoint}: ${cause})`,
     );
+  }
+
+  #denialCauseOf(refusal: unknown): string | undefined {
+    const user = this.#client?.options.login?.name;
+    const hasJwt = isJwt(this.#client?.options.token?.() ?? "");
+    if (wasRefused(refusal, "permissionDenied"))
+      return `${hasJwt ? "the token's user" : (user ?? "the certificate's user does not exist, or")} has no role that permits this`;
+    if (wasRefused(refusal, "invalidAuthToken") && hasJwt)
+      return "the token in --token-file was rejected; the member's log has the reason";
+    if (wasRefused(refusal, "authFailed")) return "check the user name and password";
+    if (wasRefused(refusal, "noPasswordUser"))
+      return "pass the user's certificate with --cert and --key instead of --user";
+    const lacksLogin =
+      wasRefused(refusal, "userEmpty") && user === undefined && this.line.arguments[0] !== "";
+    if (!lacksLogin) return undefined;
+    return this.line.given("token-file")
+      ? "the content of --token-file is not a JWT, and the admin token works only for REST; correct the file, or pass --user"
+      : "authentication required; pass --user";
   }
 }
 

@@ -1,7 +1,7 @@
 /** Asks the REST API of a cluster, at whichever endpoint answers. */
 import type { ClientOptions } from "../../client/grpc-client";
 import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
-import { messageOf, notServingText, refusals } from "../../base/errors";
+import { messageOf, notServingText } from "../../base/errors";
 import { joinSentences } from "../../base/text/sentences";
 import type { OverviewJson } from "../../rest/operations/overview";
 import { canWrite, writableKinds } from "../../service/status/verdict-types";
@@ -16,6 +16,7 @@ import {
   tokenFileFlag,
   variableOf,
 } from "../connection-flags";
+import { loginAdviceOf } from "../login-advice";
 import { Failure } from "../framework/failure";
 import { flag, inGroup, positiveDuration, type ValuesOf } from "../framework/flag";
 import { complain } from "../framework/output";
@@ -185,8 +186,7 @@ export function refusalOf({ status, text, problem }: RestResponse<unknown>): str
     return `not a Keelson REST endpoint (HTTP ${status}); for etcd, use keelson ctl endpoint status`;
   if (type === "urn:keelson:problem:not-found")
     return "this member runs an older Keelson version that does not support this command";
-  if (problem?.etcd?.message === refusals.authFailed.text) return detail;
-  return status === 401 || status === 403
-    ? joinSentences(detail, "Log in with --user or --token-file.")
-    : detail;
+  if (type === "urn:keelson:problem:permission-denied")
+    return joinSentences(detail, "Run the command as a user with the required role.");
+  return joinSentences(detail, loginAdviceOf({ status, problem }));
 }

@@ -17,6 +17,7 @@ import {
 import { encrypt } from "../../base/crypto/age/stream";
 import { joinSentences } from "../../base/text/sentences";
 import { PartialFile } from "./partial-file";
+import { loginAdviceOf } from "../login-advice";
 
 const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
@@ -184,7 +185,7 @@ async function ask<Body>(rest: RestClient, method: string, path: string, json?: 
   const summary = `${method} ${path} at ${rest.endpoint} returned status ${status}`;
   if (problem !== undefined) {
     // The server's advice on logging in is written for HTTP clients.
-    const fix = status === 401 ? "Pass --user with the current password, or --token-file." : problem.fix;
+    const fix = loginAdviceOf({ status, problem }) ?? problem.fix;
     const texts = [problem.detail, fix].filter((part) => typeof part === "string");
     throw new Refused(status, `${summary}: ${joinSentences(...texts)}`.trimEnd());
   }

@@ -13,6 +13,7 @@ import { bearerOf, type HttpLogins } from "../../../service/auth/http-logins";
 import { isProviderToken } from "../../../service/auth/oidc/token-text";
 import { Problem } from "../../../api/http/problem";
 import type { Duplex } from "node:stream";
+import type { LoginRefusal } from "../../../base/domain/login-refusal";
 import { isRefusal, type StoreError } from "../../../base/errors";
 import { isLoopbackClient } from "../../../base/net/loopback";
 import { verifiedCertificateOf } from "../../tls/client-check";
@@ -56,12 +57,22 @@ export function certificateOf(visitor: Omit<Visitor, "remoteAddress">): ClientCe
   return socket === undefined || proxySign(visitor) !== undefined ? undefined : verifiedCertificateOf(socket);
 }
 
-function noUser(detail: string, cause?: StoreError): Problem {
+function refusedLogin(reason: LoginRefusal, detail: string, cause?: StoreError): Problem {
   return new Problem("unauthorized", detail, {
-    fix: "Send a valid user name and password (curl -u USER), or a bearer token from /v3/auth/authenticate.",
+    reason,
     headers: { "www-authenticate": 'Bearer realm="keelson"' },
     ...(cause !== undefined && { cause }),
   });
+}
+
+/** The problem for an error of a password check. Undefined unless the password was wrong. */
+export function wrongPasswordProblemOf(error: unknown): Problem | undefined {
+  if (isRefusal(error, "authFailed"))
+    return refusedLogin("wrong-password", "Invalid user name or password.", error);
+  // etcd's error, which every client gets, reveals this too.
+  return isRefusal(error, "noPasswordUser")
+    ? refusedLogin("no-password", "This user has no password.", error)
+    : undefined;
 }
 
 /** Describes the evidence that the request came through a proxy, for an error message. Undefined if there is none. */
@@ -131,9 +142,7 @@ export class AdminAccess {
     const token = bearerOf(authorization);
     if (token !== undefined && this.#isAdminToken(token)) return undefined;
     return this.logins?.settle(authorization, remote)?.catch((error: unknown) => {
-      throw isRefusal(error, "authFailed", "noPasswordUser")
-        ? noUser("Invalid user name or password.", error)
-        : error;
+      throw wrongPasswordProblemOf(error) ?? error;
     });
   }
 
@@ -141,15 +150,16 @@ export class AdminAccess {
     const { authorization } = visitor.headers;
     if (authorization === undefined) {
       const certificate = logins.namesUsers ? certificateOf(visitor) : undefined;
-      if (certificate === undefined) throw noUser("Authentication required.");
+      if (certificate === undefined) throw refusedLogin("no-credentials", "Authentication required.");
       const name = certificate.commonName;
       const caller = logins.userOf(certificate, visitor.remote);
       if (caller === undefined)
-        throw noUser(`The client certificate's common name (${name}) does not match any user.`);
+        throw refusedLogin(
+          "unknown-certificate",
+          `The client certificate's common name (${name}) does not match any user.`,
+        );
       if (caller.hasRevokedCertificate !== true) return caller;
-      throw noUser(
-        `The client certificate of ${name} has been revoked. Issue a new one with "keelson credentials --client".`,
-      );
+      throw refusedLogin("revoked-certificate", `The client certificate of ${name} has been revoked.`);
     }
     const token = bearerOf(authorization);
     if (token !== undefined && this.#isAdminToken(token))
@@ -157,9 +167,17 @@ export class AdminAccess {
     const caller = logins.callerOf(authorization, visitor.remote);
     if (caller !== undefined) return caller;
     if (token !== undefined && isProviderToken(token))
-      throw noUser("The identity provider's token was rejected. The member's log has the reason.");
+      throw refusedLogin(
+        "provider-token",
+        "The identity provider's token was rejected. The member's log has the reason.",
+      );
     this.#countWrong();
-    throw noUser("The Authorization header does not contain a valid token or a user name and password.");
+    throw token === undefined
+      ? refusedLogin(
+          "no-credentials",
+          "The Authorization header does not contain a valid token or a user name and password.",
+        )
+      : refusedLogin("invalid-token", "The token is invalid or has expired.");
   }
 
   /** Identifies the caller. Throws a Problem when this caller may not use REST. */
@@ -185,12 +203,9 @@ export class AdminAccess {
     }
     const given = bearerOf(visitor.headers.authorization);
     if (given !== undefined && this.isToken(given)) return this.logins?.root ?? admin;
-    throw new Problem(
-      "unauthorized",
+    throw refusedLogin(
+      "admin-token",
       given === undefined ? "An admin token is required." : "Invalid admin token.",
-      {
-        headers: { "www-authenticate": 'Bearer realm="keelson"' },
-      },
     );
   }
 
