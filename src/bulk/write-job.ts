@@ -29,6 +29,9 @@ export function startWriteJob(
   writes: readonly Write[],
   { skipped, isAttended = false }: WriteJobOptions = {},
 ): JobView {
+  // After a failed job, a client would have to assume that some keys were written.
+  const readOnly = services.rights.readOnlyRefusalOf("keys");
+  if (readOnly !== undefined) throw refuse(readOnly);
   return services.jobs.start(kind, call, async (context): Promise<WriteJobResult> => {
     const tally = new Tally();
     const commit = async (txn: TxnRequest): Promise<boolean> => {

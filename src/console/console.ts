@@ -205,6 +205,7 @@ export class Console implements PathHandler {
       });
     const { route: page, parameters } = found;
     this.#permissions.check(visit.call, page, visit.node.target);
+    this.#permissions.checkWritable(visit.call, page, visit.node.target);
     const forwarded = await this.#forwarder.page(visit);
     if (forwarded !== undefined) return forwarded;
     const request = this.#renderer.request(visit, parameters);

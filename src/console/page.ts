@@ -10,6 +10,7 @@ import type { Query } from "./query";
 import type { Notice } from "./notices";
 import type { Section } from "./navigation";
 import type { Rights } from "../service/auth/rights";
+import type { Changed } from "../service/read-only";
 import type { Clicks } from "./clicks";
 
 export type { Section };
@@ -94,6 +95,8 @@ export interface Page {
   readonly permission: Permission;
   /** Whether a user without the role root may open the page with these parameters. Default true. */
   allows?(may: Rights, query: Query): boolean;
+  /** What the page exists to change, so that a standby does not offer it. Not needed if `allows` requires write access. */
+  readonly changes?: Changed;
   /** Whether the page's `<Live>` elements are updated once per second while it is open. Default false. */
   readonly live?: boolean;
   /** Whether each download is written to the audit log. Set for pages that export the store's data. */
@@ -125,6 +128,8 @@ export interface Action {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
+  /** What the action changes, so that a standby does not offer it. Not needed if `permission` requires write access. */
+  readonly changes?: Changed;
   /**
    * True if the action changes only the session. Such an action appears neither in the audit log nor on the page
    * "Command history".

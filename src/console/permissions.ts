@@ -1,14 +1,17 @@
 /** Decides which pages and actions a caller may use. */
 import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
-import { refuse, StoreError } from "../base/errors";
-import type { RightsService } from "../service/auth/rights";
+import { type RefusalName, refuse, StoreError } from "../base/errors";
+import type { Rights, RightsService } from "../service/auth/rights";
+import type { Changed } from "../service/read-only";
 import { Problem } from "../api/http/problem";
 import { rawTarget } from "../api/http/raw-target";
 import type { Action, Page, PageRequest } from "./page";
 import { Query } from "./query";
 import { findAction, findPage } from "./routes";
 import { consolePath } from "./visit";
+
+type Route = Pick<Page, "permission" | "allows" | "changes">;
 
 export class Permissions {
   constructor(
@@ -20,7 +23,7 @@ export class Permissions {
    * Throws if the caller lacks permission for this page or action. If `url` is given, its query parameters are checked
    * too, by `Page.allows`. A learner serves console requests, although it refuses most RPCs.
    */
-  check(call: Call, route: Pick<Page, "permission" | "allows">, url?: string): void {
+  check(call: Call, route: Route, url?: string): void {
     const { permission } = route;
     this.admission.admit({ permission, learner: "serve" }, call.caller);
     const may = this.rights.of(call);
@@ -31,12 +34,27 @@ export class Permissions {
     if (writesNothing || !isAllowed) throw refuse("permissionDenied");
   }
 
+  /** Throws if the page or action is for a change that the cluster refuses at present, as a standby does. */
+  checkWritable(call: Call, route: Route, url = ""): void {
+    const refusal = this.#isReadOnly ? this.#readOnlyRefusalOf(call, route, url) : undefined;
+    if (refusal !== undefined) throw refuse(refusal);
+  }
+
+  get #isReadOnly(): boolean {
+    return this.rights.readOnlyRefusalOf("keys") !== undefined;
+  }
+
+  #readOnlyRefusalOf(call: Call, route: Route, url: string): RefusalName | undefined {
+    const changed = changedBy(route, this.rights.of(call), new Query(rawTarget(url)?.query ?? ""));
+    return changed && this.rights.readOnlyRefusalOf(changed);
+  }
+
   /** Checks an action again, on current users and roles. Await it right before the action runs. */
   confirm(call: Call, { permission, worksWithoutQuorum }: Action): Promise<void> | undefined {
     return this.admission.confirm({ permission, learner: "serve" }, call, worksWithoutQuorum);
   }
 
-  /** Whether the caller has permission for the page or action at `url`. Undefined if there is none at that URL. */
+  /** Whether the caller can use the page or action at `url`. Undefined if there is none at that URL. */
   mayUse(use: Use, url: string, call: Call): boolean | undefined {
     if (!url.startsWith(`${consolePath}/`)) return undefined;
     const path = url.slice(consolePath.length).split(/[?#]/)[0]!;
@@ -44,6 +62,7 @@ export class Permissions {
     if (found === undefined) return undefined;
     try {
       this.check(call, found.route, use === "link" ? url.split("#")[0] : undefined);
+      this.checkWritable(call, found.route, url.split("#")[0]);
       return true;
     } catch (error) {
       if (error instanceof StoreError || error instanceof Problem) return false;
@@ -53,9 +72,21 @@ export class Permissions {
 
   /** Removes the links and forms that the caller may not use. */
   filter(markup: string, { may, call }: PageRequest): string {
-    if (may.root || !markup.includes(`"${consolePath}/`)) return markup;
+    if ((may.root && !this.#isReadOnly) || !markup.includes(`"${consolePath}/`)) return markup;
     return withoutForbidden(markup, (use, url) => this.mayUse(use, url, call) !== false);
   }
+}
+
+/** A route changes keys if it says so, or if the caller could not use it without write access. */
+function changedBy({ changes, permission, allows }: Route, may: Rights, query: Query): Changed | undefined {
+  if (changes !== undefined) return changes;
+  if (permission === "write" || permission === "lease-write") return "keys";
+  const reader: Rights = {
+    ...may,
+    write: () => false,
+    ranges: (access) => (access === "read" ? may.ranges(access) : []),
+  };
+  return allows?.(may, query) === true && !allows(reader, query) ? "keys" : undefined;
 }
 
 /** How a URL is used. "query" is a GET form, whose parameters are unknown until it is submitted. */

@@ -1,10 +1,12 @@
 /** Permission queries for the console and REST. They use the same auth table that authorizes requests. */
 import type { Call } from "../../api/call";
 import { emptyBytes } from "../../base/bytes";
+import type { RefusalName } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
 import { type Permission, Permission_Type as Type } from "../../proto/gen/etcd/auth_pb";
 import type { AuthTable } from "../../state/auth/auth-table";
 import { type KeyRange, keyRange } from "../../state/mvcc/key-range";
+import { type Changed, readOnlyRefusalOf } from "../read-only";
 import { isPassword } from "./passwords";
 import type { Keys } from "./permission-scope";
 import { checkRoot } from "./permissions";
@@ -59,6 +61,11 @@ export class RightsService {
       write: may("write"),
       ranges: (access) => grantsOf(auth, caller.user, access).map(({ permission }) => permission),
     };
+  }
+
+  /** The refusal that even root would get for such a change, because the cluster copies another one. */
+  readOnlyRefusalOf(changed: Changed): RefusalName | undefined {
+    return readOnlyRefusalOf(this.member, changed);
   }
 
   users(call: Call): UserView[] {

@@ -8,7 +8,7 @@ import { dirname, join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { attempt } from "../../base/attempt";
-import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
+import { GrpcCode, messageOf, refusals, refuse, StoreError } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import { previewsFolderName } from "../../member/encryption/files";
 import type { MemberWith } from "../../member/member";
@@ -25,6 +25,7 @@ import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import type { KvService } from "../kv/kv";
+import { readOnlyRefusalOf } from "../read-only";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
@@ -108,6 +109,8 @@ const lookMs = 60_000;
 /** `#receive` syncs the file and checks the free disk space each time it has written this many bytes. */
 const receivedStepBytes = 4 * 1024 ** 2;
 const sourceLengthMax = 200;
+const standbyRestoreText =
+  "this cluster is a read-only standby; restore into its source or into a new cluster";
 const missingKeyText = "key not found in the snapshot";
 
 /** The folder for temporary copies of snapshots. It is emptied at each start. */
@@ -360,6 +363,8 @@ export class Previews {
     const { member, jobs, kv, restores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await waitIn("consensus", call, member.linearizable());
+    const readOnly = readOnlyRefusalOf(member, "keys");
+    if (readOnly !== undefined) throw refuse(readOnly);
     const held = this.#ready(id, wish.name);
     const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
     const rejection = await this.#protectionProblem(id, order);
@@ -396,10 +401,14 @@ export class Previews {
       const { revision, counts } = await snapshot.level(countsQuery(wish.name));
       return { revision, counts, ...(await forecastCopy({ snapshot, hasLease: this.#hasLease }, wish)) };
     });
-    const rejection = (await this.#lacksKey(id, wish))
-      ? missingKeyText
-      : await this.#protectionProblem(id, wish);
-    return { ...forecast, rejection };
+    return { ...forecast, rejection: await this.#rejectionOf(id, wish) };
+  }
+
+  async #rejectionOf(id: string, wish: CopyWish): Promise<string | undefined> {
+    if (await this.#lacksKey(id, wish)) return missingKeyText;
+    const readOnly = readOnlyRefusalOf(this.parts.member, "keys");
+    if (readOnly === "standby") return standbyRestoreText;
+    return readOnly === undefined ? this.#protectionProblem(id, wish) : refusals[readOnly].text;
   }
 
   /** Predicts what {@link restore} does with the keys. It restores the leases too, so it skips no key. */

@@ -104,22 +104,24 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
           />
           <Commands of={asCommands(ctl(request, "role list"))} />
         </div>
-        <Section
-          title="New role"
-          lead="A role grants read or write access to keys. Users have the combined permissions of their roles."
-        >
-          <Form request={request} action="/roles" inPlace id="new-role" class="inline fields">
-            <NewName form={form} problems={problems} />
-            <Button kind="primary" icon="plus">
-              Add role
-            </Button>
-          </Form>
-          <FormCommand
-            form="new-role"
-            action="/roles"
-            of={asCommands(ctl(request, "role add", typedName(form) || "NAME"))}
-          />
-        </Section>
+        {request.maySubmit("/ui/roles") && (
+          <Section
+            title="New role"
+            lead="A role grants read or write access to keys. Users have the combined permissions of their roles."
+          >
+            <Form request={request} action="/roles" inPlace id="new-role" class="inline fields">
+              <NewName form={form} problems={problems} />
+              <Button kind="primary" icon="plus">
+                Add role
+              </Button>
+            </Form>
+            <FormCommand
+              form="new-role"
+              action="/roles"
+              of={asCommands(ctl(request, "role add", typedName(form) || "NAME"))}
+            />
+          </Section>
+        )}
       </>
     ),
   };
@@ -170,22 +172,30 @@ function roleContent(
             ]}
           />
           <Commands of={asCommands(ctl(request, "role get", name))} />
-          <RevokeCommands
-            of={permissions.map((keys) => permissionCommand(request, "revoke", [name], keys))}
-          />
+          {request.maySubmit("/ui/role/revoke") && (
+            <RevokeCommands
+              of={permissions.map((keys) => permissionCommand(request, "revoke", [name], keys))}
+            />
+          )}
         </div>
-        <Section
-          title="New permission"
-          lead="Takes effect immediately, and replaces any existing permission for the same keys."
-        >
-          <Form request={request} action="/role/grant" inPlace id="grant" class="inline fields">
-            <Hidden fields={{ name }} />
-            <SelectField label="Access" name="access" value={form?.text("access")} options={accesses} />
-            <KeysFields given={form} problems={problems} scope="prefix" />
-            <Button kind="primary">Grant permission</Button>
-          </Form>
-          <FormCommand form="grant" action="/role/grant" of={asCommands(grantCommand(request, name, form))} />
-        </Section>
+        {request.maySubmit("/ui/role/grant") && (
+          <Section
+            title="New permission"
+            lead="Takes effect immediately, and replaces any existing permission for the same keys."
+          >
+            <Form request={request} action="/role/grant" inPlace id="grant" class="inline fields">
+              <Hidden fields={{ name }} />
+              <SelectField label="Access" name="access" value={form?.text("access")} options={accesses} />
+              <KeysFields given={form} problems={problems} scope="prefix" />
+              <Button kind="primary">Grant permission</Button>
+            </Form>
+            <FormCommand
+              form="grant"
+              action="/role/grant"
+              of={asCommands(grantCommand(request, name, form))}
+            />
+          </Section>
+        )}
         {holders}
       </>
     ),
@@ -222,6 +232,7 @@ export const rolePages: readonly Page[] = [
   {
     ...forRoot,
     path: "/role/delete",
+    changes: "users",
     render(request) {
       const { name } = roleOf(request, request.query.text("name"));
       return deletionContent(
@@ -252,6 +263,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/roles",
+    changes: "users",
     async run(request) {
       const { form, services, call } = request;
       const name = typedName(form);
@@ -264,6 +276,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/grant",
+    changes: "users",
     async run(request) {
       const { form, services, call } = request;
       const role = roleOf(request, form.text("name"));
@@ -289,6 +302,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/revoke",
+    changes: "users",
     async run(request) {
       const { form, services, call } = request;
       const role = roleOf(request, form.text("name")).name;
@@ -305,6 +319,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/delete",
+    changes: "users",
     async run(request) {
       const role = roleOf(request, request.form.text("name")).name;
       await request.services.auth.roleDelete(create(AuthRoleDeleteRequestSchema, { role }), request.call);

@@ -222,6 +222,8 @@ function UserPermissions({
 function userContent(request: PageRequest, user: UserView, { form, problems } = noSlips): PageContent {
   const { name, roles } = user;
   const fixed = name === "root" && request.needsUser ? "Authentication requires the root user" : undefined;
+  const mayChangePassword =
+    request.services.rights.readOnlyRefusalOf(name === "root" ? "root" : "users") === undefined;
   const options = rolesOf(request)
     .filter((role) => !roles.includes(role.name))
     .map((role) => ({ value: role.name, text: plainText(role.name) }));
@@ -260,12 +262,14 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
                   { ...actionsColumn(revoke), priority: 1 },
                 ]}
               />
-              <RevokeCommands
-                of={roles
-                  .filter((role) => role !== "root" || fixed === undefined)
-                  .map((role) => ctl(request, "user revoke-role", name, role))}
-              />
-              {options.length > 0 && (
+              {request.maySubmit("/ui/user/revoke") && (
+                <RevokeCommands
+                  of={roles
+                    .filter((role) => role !== "root" || fixed === undefined)
+                    .map((role) => ctl(request, "user revoke-role", name, role))}
+                />
+              )}
+              {options.length > 0 && request.maySubmit("/ui/user/grant") && (
                 <div>
                   <Form request={request} action="/user/grant" inPlace id="grant" class="inline fields">
                     <Hidden fields={{ name }} />
@@ -290,12 +294,14 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
           <Section
             title="Password"
             lead={
-              user.hasPassword
-                ? "Changing the password invalidates this user's sessions and tokens on all members."
-                : "This user has no password and authenticates with a client certificate or single sign-on."
+              !user.hasPassword
+                ? "This user has no password and authenticates with a client certificate or single sign-on."
+                : mayChangePassword
+                  ? "Changing the password invalidates this user's sessions and tokens on all members."
+                  : "This standby copies its users and passwords from its source. Change them there."
             }
           >
-            {user.hasPassword && (
+            {user.hasPassword && mayChangePassword && (
               <>
                 <Form request={request} action="/user/password" inPlace>
                   <Hidden fields={{ name }} />
@@ -373,7 +379,7 @@ export async function grantRole(
 
 export const userPages: readonly Page[] = [
   { ...forRoot, path: "/users", render: listContent },
-  { ...forRoot, path: "/users/add", render: (request) => addContent(request) },
+  { ...forRoot, path: "/users/add", changes: "users", render: (request) => addContent(request) },
   {
     ...forRoot,
     path: "/user",
@@ -383,6 +389,7 @@ export const userPages: readonly Page[] = [
   {
     ...forRoot,
     path: "/user/delete",
+    changes: "users",
     render(request) {
       const { name } = userOf(request, request.query.text("name"));
       return deletionContent(
@@ -413,6 +420,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/users/add",
+    changes: "users",
     async run(request) {
       const { form, services, call } = request;
       const name = typedName(form);
@@ -448,6 +456,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/grant",
+    changes: "users",
     async run(request) {
       const user = userOf(request, request.form.text("name"));
       const role = request.form.text("role") ?? "";
@@ -462,6 +471,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/revoke",
+    changes: "users",
     async run(request) {
       const { form, services, call } = request;
       const { name } = userOf(request, form.text("name"));
@@ -474,6 +484,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/password",
+    changes: "root",
     async run(request) {
       const { form, services, call } = request;
       const user = userOf(request, form.text("name"));
@@ -498,6 +509,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/delete",
+    changes: "users",
     async run(request) {
       const { name } = userOf(request, request.form.text("name"));
       await request.services.auth.userDelete(create(AuthUserDeleteRequestSchema, { name }), request.call);

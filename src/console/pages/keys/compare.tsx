@@ -229,6 +229,7 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
 
 export const previewUndo: Action = {
   path: "/keys/undo",
+  changes: "keys",
   ...forReaders,
   async run(request): Promise<Outcome> {
     const { form, services } = request;

@@ -384,7 +384,8 @@ function Head({ request, listUrl, list, off }: Shown): Html {
 
 function Rows(shown: Shown): Html {
   const { request, listUrl, list, off } = shown;
-  const { may } = request;
+  const mayWrite = (prefix: Uint8Array): boolean =>
+    request.maySubmit("/ui/keys/write") && maySome(request.may, "write", prefix);
   return (
     <QueryForm action="/keys/selected" class="bare selecting">
       <input type="hidden" name="below64" value={base64Url(listUrl.prefix)} />
@@ -400,12 +401,12 @@ function Rows(shown: Shown): Html {
             <Button name="do" value="export" icon="download">
               Export selected
             </Button>
-            {maySome(may, "write", emptyBytes) && (
+            {mayWrite(emptyBytes) && (
               <Button name="do" value="copy" icon="copy" reason={off}>
                 Copy selected
               </Button>
             )}
-            {maySome(may, "write", listUrl.prefix) && (
+            {mayWrite(listUrl.prefix) && (
               <>
                 <Button name="do" value="rename" icon="pencil" reason={off}>
                   Rename selected

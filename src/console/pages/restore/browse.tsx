@@ -95,7 +95,7 @@ export const browsePage: Page = {
               </p>
             )}
           </div>
-          <Methods preview={preview} prefix={prefix} counts={counts} />
+          <Methods request={request} preview={preview} prefix={prefix} counts={counts} />
         </Screen>
       ),
     };

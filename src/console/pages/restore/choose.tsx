@@ -17,7 +17,16 @@ import { base64Url, parameter, prefixOf } from "../keys/list-url";
 import { listOf, Unreachable } from "../snapshots";
 import { type Choice, Choices } from "./choices";
 import { flagText } from "./commands";
-import { forRoot, home, postedPrefix, previewHref, previewOf, sourceHref, sourceText } from "./common";
+import {
+  forRoot,
+  home,
+  postedPrefix,
+  previewHref,
+  previewOf,
+  sourceHref,
+  sourceText,
+  readOnlyText,
+} from "./common";
 import { Screen, type SourceForm, StepButtons } from "./flow";
 import { archiveSource, type Rejected } from "./from-backups";
 import { PreviousStates } from "./previous-state";
@@ -98,7 +107,7 @@ function sourceContent(request: PageRequest, prefix: Uint8Array): PageContent {
     body: (
       <Screen step="Problem" commands={[keelson(request, 'restore --to-time "5 min ago" --dry-run')]}>
         <PreviousStates request={request} />
-        <p class="lead">You will see a preview before anything is changed.</p>
+        <p class="lead">{readOnlyText(request) ?? "You will see a preview before anything is changed."}</p>
         <Choices of={sourceKinds.map((kind) => ({ ...sources[kind], href: sourceHref(prefix, kind) }))} />
         <Section title="Problems that need no restore">
           <Choices of={otherProblems} />

@@ -58,3 +58,10 @@ export function trailOf(preview: Preview, prefix: Uint8Array): NonNullable<PageC
 export function sourceText(request: PageRequest, { source }: { readonly source: string }): string {
   return isSnapshotName(source) ? `the snapshot ${snapshotOrigin(request, source)}` : source;
 }
+
+/** Undefined if the cluster accepts restores. */
+export function readOnlyText({ services }: PageRequest): string | undefined {
+  return services.rights.readOnlyRefusalOf("keys") === undefined
+    ? undefined
+    : "This cluster is a read-only copy of another one. You can browse and compare restore points, but not restore them here.";
+}

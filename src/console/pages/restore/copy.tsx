@@ -145,6 +145,7 @@ export const snapshotValue: Page = {
 export const copyPage: Page = {
   ...forRoot,
   path: "/restore/:id/copy",
+  changes: "keys",
   async render(request): Promise<PageContent> {
     const preview = previewOf(request);
     const prefix = prefixIn(request, preview);
@@ -209,6 +210,7 @@ export const copyPage: Page = {
 export const copyKeys: Action = {
   ...forRoot,
   path: "/restore/:id/copy",
+  changes: "keys",
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
     const preview = previewOf(request);

@@ -6,17 +6,19 @@ import type { Counts } from "../../../service/restore/previews";
 import { plainLine } from "../../../values/visible";
 import { Section } from "../../components/boxes";
 import type { Html } from "../../html";
+import type { PageRequest } from "../../page";
 import { parameter } from "../keys/list-url";
 import { type Choice, Choices } from "./choices";
-import { previewHref } from "./common";
+import { previewHref, readOnlyText } from "./common";
 
 /** The least disruptive method comes first. A method that would do the same as an earlier one is left out. */
 export function Methods(props: {
+  readonly request: PageRequest;
   readonly preview: Preview;
   readonly prefix: Uint8Array;
   readonly counts: Counts;
 }): Html {
-  const { preview, prefix, counts } = props;
+  const { request, preview, prefix, counts } = props;
   const isWholeStore = prefix.length === 0;
   const scope = isWholeStore ? "all keys" : plainLine(prefix, 60);
   const hrefOf = (newer: "keep" | "delete"): string =>
@@ -59,6 +61,8 @@ export function Methods(props: {
     ...(isWholeStore && preview.origin.kind !== "history" ? [replacing] : []),
   ];
   if (choices.length === 0) return <></>;
+  const readOnly = readOnlyText(request);
+  if (readOnly !== undefined) return <p class="lead">{readOnly}</p>;
   return (
     <Section title="Choose what to preview" id="methods">
       <Choices of={choices} />

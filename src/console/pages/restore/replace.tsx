@@ -154,6 +154,7 @@ async function replaceContent(
 export const replacePage: Page = {
   ...forRoot,
   path: "/restore/:id/replace",
+  changes: "keys",
   render(request) {
     const { origin } = previewOf(request);
     // An undo covers users if the restore did, as in `keelson restore --undo`.
@@ -167,6 +168,7 @@ export const replacePage: Page = {
 export const replaceStore: Action = {
   ...forRoot,
   path: "/restore/:id/replace",
+  changes: "keys",
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
     const preview = previewOf(request);
