@@ -48,7 +48,7 @@ export class Stage extends AsyncDisposableStack {
         if (!said.includes(text)) throw new Error(`it ended without "${text}": ${said}`);
       },
       said: () => said,
-      output: () => ended(0),
+      output: (code = 0) => ended(code),
       result: async (): Promise<unknown> => JSON.parse(await ended(0)),
       /** The last line of a run that fails. */
       refusal: (code = 1) => ended(code).then(() => said.trimEnd().split("\n").at(-1)),

@@ -46,7 +46,8 @@ test.each(etcdReleases)(
     await warns("The source has a NOSPACE alarm");
     await untilCaughtUp(standby);
     expect((await fetch(`${standby.url}/health`)).ok).toBe(true);
-    const status = await keelson(stage, "status", `--endpoints=${standby.url}`).output();
+    // A single member has no redundancy, which gives exit code 1.
+    const status = await keelson(stage, "status", `--endpoints=${standby.url}`).output(1);
     expect(status).toMatch(/Source +etcd 3\.[\d.]+, leader default, .* of 8.* MiB\n +alarms: NOSPACE/);
     expect(status).toContain("rejects writes");
     expect(await (await fetch(`${standby.url}/ui/`)).text()).toMatch(/alarms[^]*NOSPACE/);
