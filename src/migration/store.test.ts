@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
 import { VirtualClock } from "../../test/sim/clock";
+import { refuse } from "../base/errors";
 import { Unreachable } from "../client/grpc-client";
 import type { StoreClient } from "./ports";
 import { Store } from "./store";
@@ -25,3 +26,11 @@ test.each(["fails over to a member that lags", "waits for its member to restart"
     expect(clock.settle(store.leaseIds())).toEqual(new Set([7n]));
   },
 );
+
+test.each([
+  ["authFailed", "check the name and the password in --to-user"],
+  ["permissionDenied", "pass a user with the root role as --to-user"],
+] as const)("a login that is refused with %s gets the advice for that cause", (refusal, advice) => {
+  using store = new Store("--to", { endpoints: [] }, new AbortController().signal);
+  expect(String(store.failure(refuse(refusal)))).toEndWith(advice);
+});

@@ -162,9 +162,10 @@ export class Store {
   }
 
   #adviceOn(error: unknown): string {
-    if (wasRefused(error, "authFailed", "userEmpty", "permissionDenied")) {
-      return `; pass a user with the root role as ${this.flag === "--to" ? "--to-user" : "--user"}`;
-    }
+    const userFlag = this.flag === "--to" ? "--to-user" : "--user";
+    if (wasRefused(error, "authFailed")) return `; check the name and the password in ${userFlag}`;
+    if (wasRefused(error, "userEmpty", "permissionDenied"))
+      return `; pass a user with the root role as ${userFlag}`;
     if (wasRefused(error, "noSpace"))
       return "; free disk space or raise --quota-backend-bytes on that cluster, then disarm the alarm";
     return isTooLarge(error) ? "; restart that cluster with a higher --max-request-bytes" : "";
