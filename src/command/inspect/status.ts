@@ -1,6 +1,6 @@
 /** The command `keelson status`. It shows the cluster's health, its members, alarms and the last backup. */
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
-import { sizeText, versionText } from "../../service/standby/source-text";
+import { gapText, sizeText, versionText } from "../../service/standby/texts";
 import { formatTime } from "../../base/text/time";
 import type { MemberDetailsJson } from "../../rest/operations/member";
 import type { OverviewJson } from "../../rest/operations/overview";
@@ -186,13 +186,14 @@ function sourceTexts({ standby }: OverviewJson): string[] {
 /** Empty unless the cluster is a standby. */
 function standbyTexts({ standby }: OverviewJson): string[] {
   if (standby === undefined) return [];
-  const { state, completeUntil, comparedAt } = standby;
+  const { state, completeUntil, comparedAt, closedGap } = standby;
   const at = (time: string): string => formatTime(Date.parse(time));
   return [
     `read-only, ${state}${completeUntil ? `; has all writes up to ${at(completeUntil)}` : ""}`,
     comparedAt
       ? `keys compared with the source at ${at(comparedAt)}`
       : "keys not compared with the source yet",
+    ...(closedGap ? [gapText(closedGap)] : []),
   ];
 }
 

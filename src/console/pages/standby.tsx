@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The panel on Overview that shows how old a standby's data is, and the state of its source. */
 import type { SourceFacts } from "../../service/standby/source-report";
-import { sizeText, versionText } from "../../service/standby/source-text";
+import { gapText, sizeText, versionText } from "../../service/standby/texts";
 import type { StandbyStatus } from "../../service/standby/status";
 import { spanOf } from "../../base/text/format";
 import { Section } from "../components/boxes";
@@ -38,7 +38,7 @@ function SourceDetails({ of, nowMs }: { readonly of: SourceFacts; readonly nowMs
 }
 
 export function StandbyPanel({ of, nowMs }: { readonly of: StandbyStatus; readonly nowMs: number }): Html {
-  const { state, completeUntil, lagMs, comparedAt, sourceClusterId, source } = of;
+  const { state, completeUntil, lagMs, comparedAt, sourceClusterId, source, closedGap } = of;
   const [tone, label] = states[state];
   return (
     <Section title="Standby">
@@ -68,6 +68,7 @@ export function StandbyPanel({ of, nowMs }: { readonly of: StandbyStatus; readon
         </Fact>
         {source && <SourceDetails of={source} nowMs={nowMs} />}
       </Facts>
+      {closedGap && <p class="muted">History: {gapText(closedGap)}.</p>}
       <p class="muted">
         This cluster is a read-only copy of{" "}
         {sourceClusterId === undefined ? "another cluster" : `cluster ${sourceClusterId}`}, and reads may be

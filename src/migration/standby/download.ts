@@ -125,7 +125,9 @@ export class GuardedDownload {
     if (neededMs < 0.9 * firstDeadlineMs) return;
     const deadlineMs = deadlineFor(this.start, (now.usedBytes - this.start.usedBytes) / elapsedMs, neededMs);
     if (deadlineMs !== undefined) throw new NeedsLaterDeadline(deadlineMs);
-    throw this.#lackOfSpace(`would grow too much before the download ends, after about ${written(spanOf(neededMs))}`);
+    throw this.#lackOfSpace(
+      `would grow too much before the download ends, after about ${written(spanOf(neededMs))}`,
+    );
   }
 
   #lackOfSpace(growth: string): Error {

@@ -203,6 +203,13 @@ const OverviewShape = named("Overview", {
         "Upper bound for the age of completeUntil, the time up to which this member has all of the source's writes.",
       ),
       comparedAt: Type.Optional(Time),
+      closedGap: Type.Optional(
+        named("OverviewStandbyGap", {
+          revision: Decimal,
+          restorableSince: field.optionalTime("The start of the history after the gap."),
+          snapshot: field.optionalText("The snapshot in which the history before the gap was saved."),
+        }),
+      ),
       source: Type.Optional(
         named("OverviewStandbySource", {
           checkedAt: Time,

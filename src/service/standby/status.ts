@@ -24,8 +24,18 @@ export interface StandbyStatus {
   /** An upper bound for the age of `completeUntil`. Absent if the clock has been set back since. */
   readonly lagMs?: number;
   readonly comparedAt?: string;
+  /** Present while the history starts at the end of a gap. */
+  readonly closedGap?: ClosedGap;
   /** Absent until the source has responded. */
   readonly source?: SourceFacts;
+}
+
+export interface ClosedGap {
+  /** The first revision and the first time that can be read or restored. */
+  readonly revision: string;
+  readonly restorableSince?: string;
+  /** The snapshot in which the history before the gap was saved. It may have been deleted since. */
+  readonly snapshot?: string;
 }
 
 export interface StatusMember extends Pick<MemberWith<"state" | "time">, "state" | "logTimeMs"> {
@@ -42,13 +52,27 @@ export function standbyStatusOf(member: StatusMember): StandbyStatus | undefined
   // The time of the confirmation is from the leader's clock.
   const nowMs = member.logTimeMs() + (member.view.isLeader ? 0 : toleranceMs);
   const lagMs = confirmed && confirmed.untilMs <= nowMs ? Math.ceil(nowMs - confirmed.untilMs) : undefined;
+  const closedGap = closedGapOf(member.state);
   return {
     state: stateOf(record, lacksCopy, lagMs),
     ...(source !== undefined && { sourceClusterId: source.padStart(16, "0") }),
     ...(confirmed && { completeUntil: iso(confirmed.untilMs) }),
     ...(lagMs !== undefined && { lagMs }),
     ...(compared && { comparedAt: iso(compared.atMs) }),
+    ...(closedGap && { closedGap }),
     ...(sourceReport && { source: sourceFactsOf(sourceReport) }),
+  };
+}
+
+function closedGapOf({ standby, compactedRevision }: StatusMember["state"]): ClosedGap | undefined {
+  const { fromRevision = 1, untilRevision, snapshot } = standby.record!.gap ?? {};
+  // The first copy is recorded as a gap too.
+  if (fromRevision === 1 || standby.lacksCopy || compactedRevision !== untilRevision) return undefined;
+  const sinceMs = standby.delayOf(untilRevision)?.untilMs ?? standby.writtenAtMs(untilRevision);
+  return {
+    revision: String(untilRevision),
+    ...(sinceMs !== undefined && { restorableSince: iso(sinceMs) }),
+    ...(snapshot !== undefined && { snapshot }),
   };
 }
 

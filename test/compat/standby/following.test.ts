@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
+import type { OverviewJson } from "../../../src/rest/operations/overview";
 import { inParallel, watchRequest } from "../../../src/migration/store";
 import { untilCondition } from "../../tools/conditions";
 import { ensureReleased, testedReleases } from "../../tools/released";
@@ -23,6 +24,7 @@ import {
   patienceMs,
   putMany,
   root,
+  rootHeaders,
   startStandby,
   untilCaughtUp,
 } from "./support";
@@ -78,6 +80,25 @@ test.each(etcdReleases)(
       if (canceled) break;
     }
     expect(readdirSync(join(standby.dataDir, "snapshots")).join()).toContain(`-r${before}.snapshot`);
+    const overview = await fetch(`${standby.url}/api/v1/overview`, { headers: rootHeaders });
+    const { closedGap } = ((await overview.json()) as OverviewJson).standby!;
+    expect(closedGap!.revision).toBe(String((await contentsOf(copy)).revision));
+    const status = keelson(stage, "status", `--endpoints=${standby.url}`, "--user=root:secret");
+    expect(await status.output(1)).toMatch(
+      /after a gap, it can restore from 2.* or revision \d+ on; .* snapshot /,
+    );
+    const since = closedGap!.restorableSince!;
+    await until("the time has passed", () => Date.now() > Date.parse(since));
+    const read = keelson(
+      stage,
+      "ctl",
+      "get",
+      "new/0",
+      `--rev=${since}`,
+      `--endpoints=${standby.url}`,
+      "--user=root:secret",
+    );
+    expect(await read.output()).toContain("changed");
 
     // A restart does not reset the pace, which allows the third snapshot only after a minute.
     await standby.kill();
