@@ -84,10 +84,11 @@ export class SourceMonitor {
   }
 
   async #poll(source: StandbySource, session: Session | undefined): Promise<void> {
-    await this.parts.access.poll(source);
     const status = await source.status();
     if (session !== undefined) noteStatus(session, status);
-    await this.#report(source, status);
+    // Each may fail alone. Without a leader, for example, the source reports its status but not its users.
+    const outcomes = await Promise.allSettled([this.parts.access.poll(source), this.#report(source, status)]);
+    for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   }
 
   async #report(source: StandbySource, status: SourceStatus): Promise<void> {

@@ -7,7 +7,7 @@ import { untilCondition } from "../../tools/conditions";
 import { freePorts, scratchDir } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
-import { put, Stage } from "../migration/support";
+import { put, quickEtcd, Stage } from "../migration/support";
 import { fill, mebibyte, putLarge, SourceLink } from "./slow-source";
 import {
   contentsOf,
@@ -53,6 +53,17 @@ test.each(etcdReleases)(
     expect(await (await fetch(`${standby.url}/ui/`)).text()).toMatch(/alarms[^]*NOSPACE/);
   },
 );
+
+test("a standby reports that its source has no leader", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const standby = await startStandby(stage, etcd.url);
+  await untilCondition(standby.url, "standby-source", "verified: The source has a leader", {}, patienceMs);
+  // A second voter that never starts takes the quorum away.
+  const peerURLs = [`http://127.0.0.1:${(await freePorts(1))[0]}`];
+  await stage.client(etcd.url).call("memberAdd", { peerURLs });
+  await untilCondition(standby.url, "standby-source", "The source has no leader", {}, patienceMs);
+});
 
 test.each(etcdReleases)("the log says how to log in if root has no password: etcd %s", async (_, start) => {
   await using stage = new Stage();
