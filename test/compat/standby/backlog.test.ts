@@ -45,9 +45,13 @@ test("keelson migrate waits for such a response too", async () => {
   await put(source, "old");
   const link = await SourceLink.open(stage, etcd.url);
   await stage.migrate("--from", link.url, "--to", target.url).says("following");
-  link.limit(crawlBytesPerSecond);
-  const { header } = await putTransaction(source);
-  await until("it arrives", async () => (await contentsOf(copy)).revision === header!.revision, patienceMs);
+  // After the outage, etcd sends these writes in one response.
+  link.cut();
+  await putLarge(source, "large/", 20, 1_000_000);
+  link.limit(fourMbitPerSecond);
+  const hasArrived = async () =>
+    (await copy.call("range", { key: bytes("large/19"), countOnly: true })).count > 0n;
+  await until("they arrive", hasArrived, 3 * patienceMs);
   expect(await contentsOf(copy)).toEqual(await contentsOf(source));
 });
 
