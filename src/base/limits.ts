@@ -85,7 +85,7 @@ export const txnScanBytesMax = 2 * 1024 ** 3;
 /** The largest response of a single range, if no other large range is being read: half of the memory. */
 export const loneRangeBytesMax = Math.floor(process.constrainedMemory() / 2);
 /**
- * The largest response to a transaction or range delete that this member builds. That takes up to five times its size.
+ * The largest response to a transaction or range delete that this member builds. That takes up to about six times its size.
  * Members differ in it, so it must never decide the effect of a command.
  */
 export const builtTxnBytesMax = Math.floor(loneRangeBytesMax / 5);
