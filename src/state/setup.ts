@@ -13,7 +13,10 @@ import type { ApplyResult } from "./results";
 /** The name of the only record of `appliedFilesKind`. */
 export const appliedFilesName = "members";
 
-/** For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline. */
+/**
+ * For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline, and
+ * "command" that of a later `keelson apply`. Releases up to 0.7.0 ignore "command", and drop it when they write the record.
+ */
 export const appliedFilesKind = declareRecords({
   id: "applied-files",
   codec: jsonCodec(Type.Record(Type.String(), Type.String())),

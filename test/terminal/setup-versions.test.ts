@@ -103,6 +103,19 @@ test("a member that was down during an edit and its revert does not apply that e
   await untilStatusHas("The version in effect is that of m1, m3.");
 });
 
+test("keelson apply ends the version of a canary that is down", async () => {
+  const [m1, m2, m3] = await start(3);
+  await restart(m3, "new");
+  await m3.stop();
+  await untilStatusHas("run keelson apply with the file.");
+  await keelson("apply", "-f", fileWith("old"));
+  for (const { clientUrl } of [m1, m2])
+    await untilCondition(clientUrl, "setup-file", "verified", basic(rootLogin));
+  await restart(m3, "new");
+  await untilStatusHas("The version in effect is that of m1, m2.");
+  await expectInEffect("old");
+});
+
 test("a trial and its revert under the previous release do not hold up the rollout that upgrades it", async () => {
   const released = { executable: ensureReleased("0.5.0") };
   const [m1, m2, m3] = await start(3, released);

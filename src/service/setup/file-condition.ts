@@ -9,6 +9,7 @@ const patienceMs = 30_000;
 /** Appended to every remedy that recommends `keelson apply`, which sets everything that the file lists. */
 const dryRunFirst =
   "Use --dry-run first: keelson apply also brings back removed access and replaced passwords.";
+const rollbackGrants = "After that, an older file that lists the removed access can grant it again.";
 
 export const beingApplied: Condition = notChecked(name, "The setup file is being applied.");
 export const beingCompared: Condition = notChecked(
@@ -50,20 +51,19 @@ export function notAppliedYet(problem: string, failingForMs = 0): Condition {
 }
 
 export function notInEffect(upToDateMembers: readonly string[]): Condition {
-  return warning(
-    name,
-    "Another version of the setup file is in effect.",
+  const step =
     upToDateMembers.length > 0
-      ? `Give all members the same file. The version in effect is that of ${upToDateMembers.join(", ")}.`
-      : `No member has that version. Give all members the correct file, and run keelson apply with it. ${dryRunFirst}`,
-  );
+      ? `The version in effect is that of ${upToDateMembers.join(", ")}. Give all members the correct file. If this warning remains after their restart,`
+      : "No member has that version. Give all members the correct file, and";
+  const remedy = `${step} run keelson apply with the file. ${dryRunFirst}`;
+  return warning(name, "Another version of the setup file is in effect.", remedy);
 }
 
 /** `delayingEdits` is empty if only whole objects or settings were removed. */
 export function listsRemovedAccess(access: string, delayingEdits: string): Condition {
   const text = "The setup file lists access that was removed from the cluster";
   const delay = delayingEdits === "" ? "" : ` ${editsWaitText(delayingEdits)}`;
-  const remedy = `Remove it from the file too, or keep it there to grant it again. Then run keelson apply with the file. ${dryRunFirst}`;
+  const remedy = `Remove it from the file too, or keep it there to grant it again. Then run keelson apply with the file. ${rollbackGrants} ${dryRunFirst}`;
   return { ...warning(name, `${text}.`, remedy), forRoot: { text: `${text}: ${access}.${delay}`, remedy } };
 }
 
@@ -72,14 +72,14 @@ function editsWaitText(objects: string): string {
 }
 
 export function editsWait(objects: string): Condition {
-  const remedy = `To clear this, run keelson apply with the file, even if that shows no changes. ${dryRunFirst}`;
+  const remedy = `To clear this, run keelson apply with the file, even if that shows no changes. ${rollbackGrants} ${dryRunFirst}`;
   const forRoot = { text: editsWaitText(objects), remedy };
   return { ...warning(name, editsWaitText("a role, user or issuer"), remedy), forRoot };
 }
 
 /** What a dry run of `keelson apply` says instead of {@link editsWait}. */
 export function editsWaitWarning(objects: string): string {
-  return `${editsWaitText(objects)} To clear this, run keelson apply without --dry-run, and give all members the same file.`;
+  return `${editsWaitText(objects)} To clear this, run keelson apply without --dry-run, and give all members the same file. ${rollbackGrants}`;
 }
 
 export function passwordsNotInEffect(users: string): Condition {

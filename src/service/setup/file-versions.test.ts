@@ -1,15 +1,18 @@
 /** Which version of the setup file is in effect after edits, reverts and restarts of simulated members. */
+import { create } from "@bufbuild/protobuf";
 import { describe, expect, test } from "bun:test";
 import { pick, shuffled } from "../../../test/faults/everything/draw";
 import type { Node } from "../../../test/sim/cluster";
 import { isFullLevel } from "../../../test/tools/level";
 import { generateIdentity } from "../../base/crypto/age/keys";
-import { thisMember } from "../../api/caller";
+import { type Caller, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
 import { hex16 } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
+import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { afterRemoval, forcedContext } from "../../state/lineage";
 import { appliedFilesKind, appliedFilesName, replacedUsersKind, replacedUsersName } from "../../state/setup";
+import { passwordLogin } from "../auth/access";
 import { hashPassword } from "../auth/passwords";
 import { type Setup, unknownPassword } from "./setup";
 import { expectStatus, issuerWith, Scene, setupWith, startWithLineage, validated } from "./test-support";
@@ -103,7 +106,62 @@ describe("after an edit and its revert", () => {
     await expectStatus(scene, m2, "is that of m1, m3. If this file is older, replace it");
   });
 
-  test("nor does a running member that could not record the edit, because it has a new passwordEnv", async () => {
+  const withBob = setupWith("one", {
+    users: [root!, web!, { name: "bob", password: "bob's", roles: ["root"] }],
+  });
+  const permissions = ["web/", "secret/"].map((prefix) => ({ prefix, access: "read" as const }));
+  const withGrant = setupWith("one", { roles: [{ name: "web", permissions }] });
+
+  async function revokeGrant(scene: Scene): Promise<void> {
+    const value = { role: "web", key: Buffer.from("secret/"), rangeEnd: Buffer.from("secret0") };
+    const change = create(AuthChangeSchema, { change: { case: "roleRevokePermission", value } });
+    const caller = passwordLogin(scene.member.state, "root") as Caller;
+    await scene.settle(scene.member.write({ case: "auth", value: change }, "auth", { caller }));
+  }
+
+  test.each([
+    ["added a user", withBob, "keelson ctl user delete bob"],
+    ["dropped a protected prefix", setupWith("one", { protectedPrefixes: [] }), "verified"],
+    ["added a grant that was revoked outside the file", withGrant, "verified"],
+  ])("a reverted edit that %s does not take effect, although its plan is empty", async (_, edit, access) => {
+    const [scene, m1, m2, m3] = await startedWith(good);
+    scene.cluster.crash(m3);
+    await scene.restart(m1, edit);
+    // The revert is later than this command, and takes precedence.
+    await scene.apply(edit);
+    if (edit === withGrant) await revokeGrant(scene);
+    for (const node of [m1, m2]) await scene.restart(node, good);
+    await scene.restart(m3, edit);
+    await expectStatus(scene, m3, "is in effect. The version in effect is that of m1, m2.");
+    await expectStatus(scene, m1, access, "setup-access");
+  });
+
+  test("keelson apply ends the version of a canary that is down, as the status advises", async () => {
+    const [scene, m1, m2, m3] = await startedWith(good);
+    await scene.restart(m3, withGrant);
+    scene.cluster.crash(m3);
+    await expectStatus(scene, m1, "run keelson apply with the file.");
+    await scene.apply(good);
+    for (const node of [m1, m2]) await expectStatus(scene, node, "verified");
+    await scene.restart(m3, withGrant);
+    await expectStatus(scene, m3, "is that of m1, m2.");
+    expect(await pending(scene, good)).toEqual([]);
+  });
+
+  test("the status and a dry run say that a rollback can grant removed access again after keelson apply", async () => {
+    const [scene, ...nodes] = await startedWith(withGrant);
+    await revokeGrant(scene);
+    const caveat = "an older file that lists the removed access can grant it again";
+    await expectStatus(scene, nodes[0], caveat);
+    for (const node of nodes) await scene.restart(node, good);
+    await expectStatus(scene, nodes[0], `even if that shows no changes. After that, ${caveat}`);
+    expect(await scene.warningsOf(good)).toEqual([expect.stringContaining(caveat)]);
+    await scene.apply(good);
+    await scene.restart(nodes[0], withGrant);
+    expect(await pending(scene, withGrant)).toEqual([]);
+  });
+
+  test("a running member does not apply a reverted edit that it could not record, because of a new passwordEnv", async () => {
     const [scene, m1, m2] = await startedWith(good);
     const unread = { ...bad, users: [{ ...root!, password: unknownPassword }, bad.users![1]!] };
     scene.disks.set(m2.member!.id, validated(unread));
@@ -146,6 +204,17 @@ test("an unchanged file does not undo the version of a member that has been remo
   await scene.restart(m2, keeping("last=2"));
   expect(await pending(scene, keeping("last=30"))).toEqual([]);
   await expectStatus(scene, m2, "No member has that version.");
+});
+
+test("an unchanged file with an empty plan replaces the version of a removed member only after keelson apply", async () => {
+  const old = setupWith("one", { users: setupWith("one").users!.slice(0, 1) });
+  const [scene, m1, m2] = await startedWith(old);
+  await scene.restart(m1, setupWith("one"));
+  await forgetMember(scene, m1);
+  await scene.restart(m2, old);
+  await expectStatus(scene, m2, "No member has that version.");
+  await scene.apply(old);
+  await expectStatus(scene, m2, "keelson ctl user delete web", "setup-access");
 });
 
 test("the version of a removed member can be rolled out after keelson apply has undone it", async () => {

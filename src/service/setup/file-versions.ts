@@ -22,8 +22,9 @@ import { copiedUsersOf } from "./standby";
 
 type Host = MemberWith<"state">;
 
-/** The record's key for the version in effect. The other keys are member ids. */
+/** The record's keys for the version in effect, and for the file of a later `keelson apply`. The others are member ids. */
 const inEffectKey = "latest";
+const commandKey = "command";
 
 /** Which version each member has, as the record says. Versions are salted hashes of a file's content. */
 export class FileVersions {
@@ -51,11 +52,6 @@ export class FileVersions {
     return inEffectKey in this.#stored && !this.#isUpToDate(this.#id);
   }
 
-  /** Whether the last member with the version in effect has been removed or repaired. */
-  get isOrphaned(): boolean {
-    return inEffectKey in this.#stored && this.upToDateMembers.length === 0;
-  }
-
   get upToDateMembers(): string[] {
     return this.member.state.cluster
       .members()
@@ -80,6 +76,7 @@ export class FileVersions {
       extendedAfterRemoval,
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
+      isFromCommand: await this.#matches(commandKey, commandDigestOf(setup), plan),
       upToDateMembers,
       wasUpToDate: this.isUpToDate,
       isOutdated,
@@ -101,6 +98,7 @@ export class FileVersions {
     const known = isNewVersion ? undefined : equal[0];
     const hash = known ?? (await plan.passwords.hash(this.#id, digestOf(setup)));
     const keys = new Set([inEffectKey, ...this.member.state.cluster.members().map(({ ID }) => hex16(ID))]);
+    if (!takesEffect) keys.add(commandKey);
     const kept = Object.entries(this.#stored).filter(([key]) => keys.has(key));
     const value = {
       ...Object.fromEntries(kept),
@@ -113,6 +111,22 @@ export class FileVersions {
       plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
     if (takesEffect && hasUncomparedUsers(this.member))
       plan.record(replacedUsersKind, replacedUsersName, undefined);
+  }
+
+  /** Records the file of `keelson apply`. It may have only a part of the setup, so it takes effect only once a member has it. */
+  async recordCommand(setup: Setup, plan: Plan): Promise<void> {
+    const digest = commandDigestOf(setup);
+    const isRecorded =
+      commandKey in this.#stored
+        ? this.#matches(commandKey, digest, plan)
+        : this.#matches(inEffectKey, digestOf(setup), plan);
+    if ((await isRecorded) || !(inEffectKey in this.#stored)) return;
+    const value = { ...this.#stored, [commandKey]: await plan.passwords.hash(commandKey, digest) };
+    plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
+  }
+
+  async #matches(key: string, digest: string, { passwords }: Plan): Promise<boolean> {
+    return key in this.#stored && passwords.matches(digest, Buffer.from(this.#stored[key]!));
   }
 
   /** The stored hashes of files with this content. That of the version in effect comes first. */
@@ -133,6 +147,9 @@ export function lacksAuthentication(setup: Setup, member: Host): boolean {
 function digestOf(setup: Setup): string {
   return createHash("sha256").update(JSON.stringify(setup)).digest("base64");
 }
+
+/** Differs from {@link digestOf}, so that no release takes the command's hash for that of a member. */
+const commandDigestOf = (setup: Setup): string => `${commandKey} ${digestOf(setup)}`;
 
 /** Whether the cluster has users other than a root user without a password. */
 export function hasOwnUsers({ state: { auth } }: Host): boolean {

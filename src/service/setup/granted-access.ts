@@ -75,12 +75,6 @@ export function planGranted(setup: Setup, plan: Plan): void {
   planRecord(plan, idsIn(setup));
 }
 
-/** Whether the cluster has a user, role or issuer that the version in effect lists, and `setup` does not. */
-export function wouldDropAccess(setup: Setup, state: State): boolean {
-  const dropped = new Set(recordOf(state)?.listed).difference(new Set(idsIn(setup)));
-  return existing(state, [...dropped]).some(grantsAccess);
-}
-
 /** Objects listed in `keelson apply` are no longer reported, even if the setup file has dropped them. */
 export function planKept(setup: Setup, plan: Plan, hasFile: boolean): void {
   const record = recordOf(plan.member.state);

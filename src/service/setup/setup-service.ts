@@ -13,6 +13,7 @@ import { changeTexts } from "./diff";
 import { FileBaseline } from "./file-baseline";
 import { editsWaitWarning } from "./file-condition";
 import { listOf } from "./file-plan";
+import { FileVersions } from "./file-versions";
 import { GrantedAccess, planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
 import { type Change, Plan, type SetupObject } from "./section";
@@ -64,6 +65,7 @@ export class SetupService {
       await planSetup(setup, plan);
       // The same file may reach a member later, after some of its access was removed.
       if (!options.dryRun) await new FileBaseline(plan.member, setup).rememberApplied(plan);
+      if (!options.dryRun) await new FileVersions(plan.member).recordCommand(setup, plan);
       planKept(setup, plan, this.access.hasFile);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);

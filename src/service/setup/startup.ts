@@ -13,7 +13,6 @@ import { FileBaseline } from "./file-baseline";
 import * as conditions from "./file-condition";
 import { broughtBackByCommand, listOf, planAction } from "./file-plan";
 import { FileVersions, lacksAuthentication } from "./file-versions";
-import { wouldDropAccess } from "./granted-access";
 import type { PasswordHashes } from "./password-hashes";
 import { onlyStoresRootRole } from "./rules/restored";
 import {
@@ -31,6 +30,7 @@ import {
   chooseTrialAction,
   type FileAction,
   type FileFacts,
+  isRevertedByCommand,
   judgeComparison,
 } from "./rules/versions";
 import type { Change, Plan } from "./section";
@@ -103,8 +103,8 @@ export class StartupApply {
   #problem: string | undefined;
   /** Whether the last attempt failed although the member could have served clients. */
   #hasWaitedInVain = false;
-  /** The version of the record of files with which this member last tried to catch up. */
-  #matchedAt: number | undefined;
+  /** The versions of the state with which this member last tried to catch up. */
+  #matchedAt: string | undefined;
 
   /** Starts applying, retries until it succeeds, and then follows the file until the member stops. */
   constructor(private readonly parts: StartupParts) {
@@ -147,14 +147,12 @@ export class StartupApply {
 
   #fileToCompare(): Setup | undefined {
     const { member, setup, onDisk } = this.parts;
-    const { hasOwn, isOrphaned } = new FileVersions(member);
     return fileToCompare({
       atStart: setup,
       onDisk: onDisk()?.setup,
       recorded: this.#applied,
       isSettled: this.#isSettled,
-      hasOwnRecord: hasOwn,
-      isOrphaned,
+      hasOwnRecord: new FileVersions(member).hasOwn,
     });
   }
 
@@ -304,13 +302,16 @@ export class StartupApply {
     const file = onDisk();
     if (file === undefined || file.problem !== undefined) return;
     const applied = this.#applied;
-    const version = member.state.namedRecords.versionOf(appliedFilesKind, appliedFilesName);
+    const version = `${member.state.auth.revision} ${member.state.namedRecords.version}`;
     if (applied === undefined || this.#matchedAt === version || !new FileVersions(member).isBehind) return;
+    let isReverted = false;
     await this.#commit(async (plan) => {
       const versions = new FileVersions(member);
-      const { isUnchanged, isInEffect } = await versions.factsOf(applied, plan);
-      if (isUnchanged && isInEffect) await versions.record(applied, plan, { takesEffect: false });
+      const facts = await versions.factsOf(applied, plan);
+      if (facts.isUnchanged && facts.isInEffect) await versions.record(applied, plan, { takesEffect: false });
+      isReverted = isRevertedByCommand(facts);
     });
+    if (isReverted) await this.#compare(applied);
     this.#matchedAt = version;
   }
 
@@ -357,7 +358,7 @@ export class StartupApply {
     const unread = (setup.users ?? []).filter(({ password }) => password === unknownPassword);
     for (const { name } of unread) plan.keptPasswords.add(name);
     const versions = new FileVersions(member);
-    const file = { ...(await versions.factsOf(setup, plan)), isOrphaned: versions.isOrphaned };
+    const file = await versions.factsOf(setup, plan);
     await planAction(chooseTrialAction(file), setup, versions, plan);
     const trial = {
       hasChanges: !plan.changes.every(onlyStoresRootRole),
@@ -368,12 +369,8 @@ export class StartupApply {
     switch (judgeComparison(file, trial)) {
       case "record":
         return;
-      case "record-if-complete":
-        if (wouldDropAccess(setup, member.state))
-          throw new NotRecorded(conditions.notInEffect(file.upToDateMembers));
-        return;
       case "not-in-effect":
-        throw await recommendingCommand(conditions.notInEffect([]));
+        throw await recommendingCommand(conditions.notInEffect(file.upToDateMembers));
       case "changes-pending": {
         const pending = listOf(plan.changes.map(objectText));
         const extended = listOf(file.extendedAfterRemoval);

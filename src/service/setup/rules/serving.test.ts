@@ -52,12 +52,9 @@ test.each<[string, Partial<MemberFiles>, Setup | undefined]>([
   ["it is waiting", { recorded: undefined, onDisk: undefined }, first],
   ["it is waiting and edited", { recorded: undefined, onDisk: edit }, edit],
   ["a restore has removed the record", { hasOwnRecord: false, onDisk: undefined, recorded: edit }, edit],
-  ["no member has the version in effect", { isOrphaned: true }, first],
 ])("the file to compare if %s", (_, change, expected) => {
   const files = { atStart: first, onDisk: { ...first }, recorded: first };
-  expect(
-    fileToCompare({ ...files, isSettled: true, hasOwnRecord: true, isOrphaned: false, ...change }),
-  ).toEqual(expected);
+  expect(fileToCompare({ ...files, isSettled: true, hasOwnRecord: true, ...change })).toEqual(expected);
 });
 
 const issuer = { name: "corp", url: "https://login.example.com", audience: "keelson", rules: [] };

@@ -78,8 +78,6 @@ export interface MemberFiles {
   readonly isSettled: boolean;
   /** The cluster has a record of this member's version. A restore with users removes it. */
   readonly hasOwnRecord: boolean;
-  /** The last member with the version in effect has been removed or repaired, so another file may replace that version. */
-  readonly isOrphaned: boolean;
 }
 
 /** Returns the file to compare with the cluster: an edited one, or an unchanged one that may need to be recorded. */
@@ -89,11 +87,10 @@ export function fileToCompare({
   recorded,
   isSettled,
   hasOwnRecord,
-  isOrphaned,
 }: MemberFiles): Setup | undefined {
   const own = recorded ?? atStart;
   const isWaiting = recorded === undefined;
-  const needsRecord = isSettled && (isWaiting || !hasOwnRecord || isOrphaned);
+  const needsRecord = isSettled && (isWaiting || !hasOwnRecord);
   if (needsRecord) return onDisk ?? own;
   return Bun.deepEquals(onDisk, own) ? undefined : onDisk;
 }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
-import { chooseAction, chooseTrialAction, type ComparedFile, judgeComparison } from "./versions";
+import { chooseAction, chooseTrialAction, type FileFacts, judgeComparison } from "./versions";
 
-const behind: ComparedFile = {
+const behind: FileFacts = {
   isInEffect: false,
   isUnchanged: false,
   upToDateMembers: ["m1"],
@@ -10,10 +10,11 @@ const behind: ComparedFile = {
   undoesRestore: false,
   extendedAfterRemoval: [],
   lacksAuthentication: false,
-  isOrphaned: false,
+  isFromCommand: false,
 };
 const recovered = { upToDateMembers: [] };
-const orphaned = { upToDateMembers: [], isOrphaned: true, isUnchanged: true };
+const orphaned = { upToDateMembers: [], isUnchanged: true };
+const reverted = { isUnchanged: true, isFromCommand: true };
 
 test.each([
   // file, facts, action at the start, action of a comparison
@@ -30,7 +31,8 @@ test.each([
   ["a new file after a recovery", recovered, "apply", "apply"],
   ["an outdated file after a recovery", { ...recovered, isOutdated: true }, "wait", "apply"],
   ["a file that takes away what was restored", { ...recovered, undoesRestore: true }, "wait", "apply"],
-  ["an unchanged file beside an orphaned version", orphaned, "skip", "apply"],
+  ["an unchanged file beside an orphaned version", orphaned, "skip", "skip"],
+  ["an unchanged file that keelson apply has gone back to", reverted, "skip", "apply"],
   ["the orphaned version itself", { ...orphaned, isInEffect: true }, "skip", "skip"],
 ] as const)("the action for %s", (_, change, atStart, onTrial) => {
   const file = { ...behind, ...change };
@@ -42,10 +44,11 @@ test.each([
   ["an edit with changes", { wasUpToDate: true }, { hasChanges: true }, "changes-pending"],
   ["changes and an unread password", {}, { hasChanges: true, hasUnreadPassword: true }, "changes-pending"],
   ["an unread password", {}, { hasUnreadPassword: true }, "password-not-read"],
-  ["a member that is behind", {}, {}, "record-if-complete"],
+  ["a member that is behind", {}, {}, "not-in-effect"],
+  ["a member that is behind, and has the file of keelson apply", { isFromCommand: true }, {}, "record"],
   ["an outdated file that the cluster matches", { ...recovered, isOutdated: true }, {}, "record"],
-  ["an orphaned version that was undone", orphaned, {}, "record"],
-  ["an orphaned version that differs", orphaned, { hasChanges: true }, "not-in-effect"],
+  ["a version that keelson apply has undone", reverted, {}, "record"],
+  ["a change after that command", reverted, { hasChanges: true }, "not-in-effect"],
 ] as const)("the comparison for %s", (_, file, trial, outcome) => {
   expect(
     judgeComparison({ ...behind, ...file }, { hasChanges: false, hasUnreadPassword: false, ...trial }),

@@ -14,6 +14,8 @@ export interface FileFacts {
    * file is compared with those of all members instead.
    */
   readonly isUnchanged: boolean;
+  /** The last `keelson apply` had this file, and no version has taken effect since. */
+  readonly isFromCommand: boolean;
   /** The names of the current members that have the version in effect. */
   readonly upToDateMembers: readonly string[];
   /** This member has recorded the version in effect. An equal file from before an edit and its revert does not count. */
@@ -59,26 +61,17 @@ export function appliesOnlyBackup(facts: FileFacts): boolean {
   return chooseAction(facts) === "wait" && facts.undoesRestore && !facts.isOutdated;
 }
 
-/** The facts about a file that a running member compares with the cluster. `serving.ts` decides when it does that. */
-export interface ComparedFile extends FileFacts {
-  /** A version is in effect, but the last member that had it has been removed or repaired. */
-  readonly isOrphaned: boolean;
-}
-
 /** Returns the action to plan when comparing a file with the cluster. {@link judgeComparison} decides whether to commit it. */
-export function chooseTrialAction(file: ComparedFile): "apply" | "skip" {
-  if (mayReplaceOrphan(file)) return "apply";
+export function chooseTrialAction(file: FileFacts): "apply" | "skip" {
+  if (isRevertedByCommand(file)) return "apply";
   const action = chooseAction(file);
   // Plan `wait` as `apply`, so that the plan lists the pending changes.
   return action === "wait" ? "apply" : action;
 }
 
-/**
- * Whether an unchanged file may replace an orphaned version, provided that the cluster matches the file. If the orphaned
- * version stayed in effect, members would skip it when it is rolled out again.
- */
-function mayReplaceOrphan(file: ComparedFile): boolean {
-  return file.isOrphaned && file.isUnchanged && !file.isInEffect;
+/** Whether `keelson apply` has gone back to this member's file. If the other version stayed in effect, its rollout would be skipped. */
+export function isRevertedByCommand(file: FileFacts): boolean {
+  return file.isFromCommand && file.isUnchanged && !file.isInEffect;
 }
 
 export interface TrialFacts {
@@ -89,22 +82,19 @@ export interface TrialFacts {
 }
 
 /**
- * - `record`: the plan is written. The file becomes this member's, and the version in effect if it was planned as `apply`.
- * - `record-if-complete`: likewise, but only if the file lists every existing user, role and issuer that the version in
- *   effect lists. Otherwise, the outcome is `not-in-effect`.
- * - With any other outcome, nothing is written, and the status reports why.
+ * With `record`, the plan is written: the file becomes this member's, and the version in effect if it was planned as `apply`.
+ * With any other outcome, nothing is written, and the status reports why.
  */
-export type ComparisonOutcome =
-  "record" | "record-if-complete" | "not-in-effect" | "changes-pending" | "password-not-read";
+export type ComparisonOutcome = "record" | "not-in-effect" | "changes-pending" | "password-not-read";
 
 /** A running member records a file only if the cluster already matches it, for example after `keelson apply`. */
-export function judgeComparison(file: ComparedFile, trial: TrialFacts): ComparisonOutcome {
-  // A restart would skip an unchanged file, so its differences from an orphaned version are not pending.
-  if (trial.hasChanges) return mayReplaceOrphan(file) ? "not-in-effect" : "changes-pending";
+export function judgeComparison(file: FileFacts, trial: TrialFacts): ComparisonOutcome {
+  // A restart would skip an unchanged file, so its differences are not pending.
+  if (trial.hasChanges) return isRevertedByCommand(file) ? "not-in-effect" : "changes-pending";
   // This process's environment may hold an outdated password, which must not be recorded in the baseline.
   if (trial.hasUnreadPassword) return "password-not-read";
-  // An old copy that lacks a newer user has an empty plan too, because the flag deletes no users. If that copy took effect,
-  // the status would advise deleting the user.
-  const isBehindOthers = chooseAction(file) === "wait" && file.upToDateMembers.length > 0;
-  return isBehindOthers ? "record-if-complete" : "record";
+  // An outdated file can have an empty plan too, because the flag neither deletes objects nor restores removed access.
+  const isBehindOthers =
+    chooseAction(file) === "wait" && !file.wasUpToDate && file.upToDateMembers.length > 0;
+  return isBehindOthers && !file.isFromCommand ? "not-in-effect" : "record";
 }

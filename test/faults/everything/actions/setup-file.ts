@@ -7,7 +7,7 @@ import { restart } from "./restarts";
 
 /**
  * Gives the member the version of the setup file that is in effect, so that its next edit is applied. After an earlier
- * action, another member may have that version. A file that changes nothing replaces it from any member.
+ * action, another member may have that version. The file of the last `keelson apply` replaces it from any member.
  */
 export async function takeOverSetupFile(world: World, member: ClusterMember): Promise<void> {
   const { secrets, operator, journal } = world;
