@@ -21,6 +21,8 @@ const passwordCheckMs = 1_000;
 const etcd34PasswordsMs = 24 * hourMs;
 /** A poll waits this long for the session's connection, which may be congested, and then only withdraws access. */
 const historyCheckTimeoutMs = 10_000;
+/** Differs from every version of the source. */
+const rejectedVersion = "rejected";
 
 /** A snapshot of the source, and the version of its users and the time just before it was requested. */
 interface Passwords {
@@ -33,6 +35,8 @@ interface Passwords {
 export class AccessCopier {
   /** Why the last snapshot for passwords failed. Keys are followed nevertheless. */
   problem: string | undefined;
+  /** When the last poll started whose removals are stored. */
+  readAtMs: number | undefined;
   #trusted: Session | undefined;
   #lastUpdate: Promise<unknown> = Promise.resolve();
   #polledAtMs = -Infinity;
@@ -45,23 +49,44 @@ export class AccessCopier {
 
   /** Copies users and roles. Call this once the source is known to continue the standby's history. */
   trustSource(session: Session, passwords?: Passwords): Promise<void> {
-    this.#trusted = session;
-    return this.#inTurn(() => this.#update(session.control, session, passwords));
+    const { control } = (this.#trusted = session);
+    return this.#inTurn(async () => this.#update(control, await readAccess(control), session, passwords));
   }
 
   /** Call this every few seconds, with any connection to the source. */
   async poll(source: StandbySource): Promise<void> {
-    const { access } = (await this.host.view()).record;
+    const { record, nowMs } = await this.host.view();
+    const { access } = record;
     const startedAtMs = source.clock.monotonicMs();
     const isCostly = access?.revision === 0 && access.hasUsers;
     if (access === undefined || (isCostly && startedAtMs < this.#polledAtMs + etcd34PollMs)) return;
-    await this.#inTurn(() => {
+    await this.#inTurn(async () => {
       const session = this.#trusted;
       const isChecked =
         session?.source.signal.aborted === false && session.source.endpoint === source.endpoint;
-      return this.#update(source, isChecked ? session : undefined);
+      const reading = await readAccess(source);
+      await this.#update(source, reading, isChecked ? session : undefined);
+      const { version } = (await this.host.view()).record.access!;
+      if (version === reading.version || version === uncheckedVersionOf(reading)) this.readAtMs = nowMs;
     });
     this.#polledAtMs = startedAtMs;
+  }
+
+  /** Call this if the source rejects the standby's credentials. Its users have changed then, in ways that are unknown. */
+  suspendPasswords(): Promise<void> {
+    return this.#inTurn(async () => {
+      const { host } = this;
+      const known = (await host.view()).record.access;
+      if (known?.hasUsers !== true || known.version === rejectedVersion) return;
+      const access: SourceAccess = {
+        ...known,
+        version: rejectedVersion,
+        verifiedUsers: known.isEnabled ? [] : known.verifiedUsers,
+        // The version of etcd 3.4 will not show that a password has changed.
+        ...(known.revision === 0 && known.passwords && { passwords: { ...known.passwords, version: "" } }),
+      };
+      await host.save({ access }, { ...(await host.auth()), generations: [] });
+    });
   }
 
   async followPasswords(session: Session): Promise<void> {
@@ -93,10 +118,14 @@ export class AccessCopier {
   }
 
   /** `trusted` is a session with the same endpoint as `source`. */
-  async #update(source: StandbySource, trusted: Session | undefined, passwords?: Passwords): Promise<void> {
+  async #update(
+    source: StandbySource,
+    reading: AccessReading,
+    trusted: Session | undefined,
+    passwords?: Passwords,
+  ): Promise<void> {
     const view = await this.host.view();
     const known = view.record.access;
-    const reading = await readAccess(source);
     const isNew = passwords !== undefined || reading.version !== known?.version;
     const mayWithdraw = isLaterVersion(reading, known) && uncheckedVersionOf(reading) !== known?.version;
     if (!isNew || (trusted === undefined && !mayWithdraw)) return;

@@ -89,7 +89,7 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
       display.say(
         `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source are missing`,
       );
-      if (access?.hasUsers === true) display.say(copiedUsersText(passwords?.atMs));
+      if (access?.hasUsers === true) display.say(copiedUsersText(passwords?.atMs, record.accessReadAtMs));
       if (mayHaveOldPasswords(record)) display.say(`warning: ${outdatedPasswordsWarning}`);
       display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
@@ -123,12 +123,17 @@ export function copiedPasswordsText(atMs: number): string {
   return `the passwords were last copied from the source at ${formatTime(atMs)}`;
 }
 
-function copiedUsersText(passwordsAtMs: number | undefined): string {
+function copiedUsersText(passwordsAtMs: number | undefined, readAtMs: number | undefined): string {
   const passwords =
     passwordsAtMs === undefined
       ? "it is not known when the passwords were last copied from the source"
       : copiedPasswordsText(passwordsAtMs);
-  return `${passwords}. Later changes of passwords are missing, and so may be changes of users and roles from the last minute in which the source was reachable`;
+  const since = Math.max(readAtMs ?? 0, passwordsAtMs ?? 0);
+  const users =
+    since === 0
+      ? "recent changes of users and roles"
+      : `changes of users and roles after ${formatTime(since)}`;
+  return `${passwords}. Later changes of passwords are missing, and ${users} may be missing`;
 }
 
 export interface Promotion {

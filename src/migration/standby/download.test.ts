@@ -28,8 +28,8 @@ test.each([
 });
 
 test.each([
-  ["an idle source", 0, 1_000],
-  ["a source that would be full after 300 ms", 1, 225],
+  ["an idle source", 0, 200],
+  ["a source that would be full after 240 ms", 1.25, 180],
   ["a source that grows too fast", 2, undefined],
 ])("the deadline of a download of 100 ms is before the quota: %s", (_what, growthBytesPerMs, deadlineMs) => {
   expect(deadlineFor(space(700, 700, 1_000), growthBytesPerMs, 100)).toBe(deadlineMs);

@@ -38,11 +38,12 @@ export function exceedsAllowance(start: Space, now: Space): boolean {
 /**
  * If the link fails silently, the standby cannot cancel the download, and etcd may not notice for many minutes. So the
  * request has a deadline, at which etcd ends it. This returns the deadline for a download that takes `neededMs`, or
- * undefined if the source does not have enough space for that.
+ * undefined if the source does not have enough space for that. Even with space it is short, because a defragmentation
+ * would block writes until then.
  */
 export function deadlineFor(start: Space, growthBytesPerMs: number, neededMs: number): number | undefined {
   const allowedMs = growthBytesPerMs > 0 ? allowanceOf(start) / growthBytesPerMs : Infinity;
-  return neededMs > allowedMs ? undefined : Math.ceil(Math.min(1.5 * allowedMs, 10 * neededMs));
+  return neededMs > allowedMs ? undefined : Math.ceil(Math.min(1.5 * allowedMs, 2 * neededMs));
 }
 
 class NeedsLaterDeadline extends Error {
@@ -132,10 +133,12 @@ export class GuardedDownload {
 
   #lackOfSpace(growth: string): Error {
     const { usedBytes, quotaBytes } = this.start;
-    const quota =
-      quotaBytes === undefined ? "an unknown quota" : `a quota of ${written(bytesOf(quotaBytes))}`;
+    const [quota, remedy] =
+      quotaBytes === undefined
+        ? ["an unknown quota", "let the endpoint serve etcd's /metrics, which include the quota"]
+        : [`a quota of ${written(bytesOf(quotaBytes))}`, "raise the source's --quota-backend-bytes"];
     return new Error(
-      `the download was abandoned to protect the source, whose database had ${written(bytesOf(usedBytes))} in use with ${quota}, and ${growth}; raise the source's --quota-backend-bytes, or use a faster link`,
+      `the download was abandoned to protect the source, whose database had ${written(bytesOf(usedBytes))} in use with ${quota}, and ${growth}; ${remedy}, or use a faster link`,
     );
   }
 }

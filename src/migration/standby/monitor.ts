@@ -13,6 +13,7 @@ import { EndpointCheck } from "./endpoints";
 import type { StandbyHost } from "./host";
 import { noteStatus, type Session } from "./session";
 import { type StandbySource, unlessTransient } from "./source";
+import { adviceOnDenial } from "./source-access";
 import type { SourceStatus } from "./source-status";
 
 const pollMs = 5_000;
@@ -41,7 +42,8 @@ export class SourceMonitor {
   async run(): Promise<void> {
     const { clock, signal } = this.parts;
     while (!signal.aborted) {
-      await this.#pollAny();
+      // The host fails only if the engine is being stopped.
+      await this.#pollAny().catch(() => {});
       await sleep(clock, pollMs, signal).catch(() => {});
     }
     for (const source of this.#connections.values()) source[Symbol.dispose]();
@@ -50,6 +52,7 @@ export class SourceMonitor {
   /** Failures are not reported here. They end the session, and the next one names their cause. */
   async #pollAny(): Promise<void> {
     const session = this.parts.currentSession();
+    let isRejected = false;
     const first = session?.source.endpoint ?? this.#lastEndpoint;
     for (const endpoint of this.parts.endpoints.toSorted(
       (a, b) => Number(b === first) - Number(a === first),
@@ -61,11 +64,13 @@ export class SourceMonitor {
         return;
       } catch (error) {
         this.#disconnect(endpoint);
+        isRejected ||= adviceOnDenial(error) !== undefined;
         // Another download would have to wait.
         const isWorthWaiting = concerned?.source.isCopying === true && isTransient(error);
         if (!isWorthWaiting) concerned?.end(error);
       }
     }
+    if (isRejected) await this.parts.access.suspendPasswords();
   }
 
   async #connectionTo(endpoint: string): Promise<StandbySource> {
@@ -92,7 +97,7 @@ export class SourceMonitor {
   }
 
   async #report(source: StandbySource, status: SourceStatus): Promise<void> {
-    const { host, backlog } = this.parts;
+    const { host, access, backlog } = this.parts;
     const { revision, nowMs } = await host.view();
     backlog.noteStatus(status, nowMs);
     this.#endpointCheck.noteAnswer(source.endpoint, status.member);
@@ -112,6 +117,7 @@ export class SourceMonitor {
         quotaBytes: await source.quotaBytes(status.quotaBytes),
         unknownEndpoints: isListTrue ? this.#endpointCheck.unknownAmong(members) : [],
       },
+      accessReadAtMs: access.readAtMs,
       backlogBasis: backlog.basisAt(revision),
     });
   }

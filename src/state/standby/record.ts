@@ -76,6 +76,8 @@ const findings = {
   /** A restore may have raised the source's revision, and a promotion must exceed what its clients have seen. */
   divergedSourceRevision: optional(Type.Number()),
   access: optional(AccessShape),
+  /** Whatever access the source had withdrawn by this time is withdrawn here. Updated with the report. */
+  accessReadAtMs: optional(Type.Number()),
   sourceReport: optional(SourceReportShape),
   backlogBasis: optional(BacklogBasisShape),
 };

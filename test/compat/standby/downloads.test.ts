@@ -56,6 +56,7 @@ for (const [release, start] of etcdReleases.filter(([name]) => name < "3.6"))
     const standby = await startStandby(stage, link.url);
     const writer = stage.use(new Writer(source));
     await untilCondition(standby.url, "standby", "with an unknown quota", {}, patienceMs);
+    expect(standby.log()).toContain("let the endpoint serve etcd's /metrics");
     expect(writer.refusals).toEqual([]);
   });
 

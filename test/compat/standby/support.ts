@@ -37,8 +37,8 @@ export function fileWith(text: string): string {
 export const root = { name: "root", password: "secret" };
 export const rootHeaders = { authorization: `Basic ${btoa(`${root.name}:${root.password}`)}` };
 
-export function rootFlags(): string[] {
-  return [`--standby-user=${root.name}`, `--standby-password-file=${fileWith(root.password)}`];
+export function rootFlags(passwordFile = fileWith(root.password)): string[] {
+  return [`--standby-user=${root.name}`, `--standby-password-file=${passwordFile}`];
 }
 
 /** Adds a user who may read "key", with the password "old". */

@@ -1,5 +1,6 @@
 /** Access that the source withdraws ends on the standby, whatever stalls the keys, and a promotion says what it lacks. */
 import { expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
 import { outdatedPasswordsWarning } from "../../../src/state/standby/outdated-passwords";
 import { AlarmRequest_AlarmAction as AlarmAction, AlarmType } from "../../../src/proto/gen/etcd/rpc_pb";
 import { untilCondition } from "../../tools/conditions";
@@ -11,6 +12,7 @@ import { putLarge } from "./slow-source";
 import {
   addReader,
   compactAll,
+  fileWith,
   outcomeOf,
   patienceMs,
   putMany,
@@ -28,13 +30,14 @@ async function standbyWithReader(stage: Stage, start: typeof startEtcd, flags: s
   await put(source, "key");
   await addReader(source, "eve");
   await enableAuth(source, root.password);
-  const standby = await startStandby(stage, server.url, [...rootFlags(), ...flags]);
+  const passwordFile = fileWith(root.password);
+  const standby = await startStandby(stage, server.url, [...rootFlags(passwordFile), ...flags]);
   await untilCaughtUp(standby);
   const read = (password = "old") =>
     outcomeOf(stage.client(standby.url, { name: "eve", password }).call("range", { key: bytes("key") }));
   expect(await read()).toBe("accepted");
   const release = () => stage.migrate("--release", "--to", standby.url, "--to-user=root:secret");
-  return { server, source, standby, copy: stage.client(standby.url, root), read, release };
+  return { server, source, standby, copy: stage.client(standby.url, root), read, release, passwordFile };
 }
 
 test.each(etcdReleases)("a standby at its quota withdraws access: etcd %s", async (_, start) => {
@@ -59,6 +62,26 @@ test("a standby withdraws access while its source has a CORRUPT alarm", async ()
   await source.call("userDelete", { name: "eve" });
   await untilWithdrawn(copy, "eve");
 });
+
+test.each(etcdReleases)(
+  "a source that rejects the standby ends password logins: etcd %s",
+  async (_, start) => {
+    await using stage = new Stage();
+    const { server, source, standby, read, passwordFile } = await standbyWithReader(stage, start);
+    await source.call("userChangePassword", { name: "root", password: "rotated" });
+    const renewed = { name: "root", password: "rotated" };
+    await stage.client(server.url, renewed).call("userDelete", { name: "eve" });
+    const isSuspended = () => Bun.sleep(500).then(async () => (await read()).includes("suspended"));
+    await until("logins are suspended", isSuspended, patienceMs);
+    await until("it says so", () => standby.log().includes("can still use their certificates"));
+
+    writeFileSync(passwordFile, renewed.password);
+    await untilWithdrawn(stage.client(standby.url, renewed), "eve");
+    expect(await outcomeOf(stage.client(standby.url, root).call("userList", {}))).toContain(
+      "authentication failed",
+    );
+  },
+);
 
 test("a standby that waits for a snapshot copies the revocations of a Keelson source", async () => {
   await using stage = new Stage();
