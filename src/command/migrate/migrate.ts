@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { ClientOptions } from "../../client/grpc-client";
 import { isSecure } from "../../client/server-address";
+import { copyingClients } from "../../base/domain/copying-clients";
 import type { Revision } from "../../base/ids";
 import { checkMigration } from "../../migration/checks";
 import { chooseTarget } from "../../migration/choose-target";
@@ -286,8 +287,14 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   let isTold = flags.cutOver === true;
   process.on("SIGUSR2", () => (isTold = true));
   const display = displayOf(call);
-  using source = new Store("--from", from, ended.signal);
-  using store = new Store("--to", to, ended.signal, to.tls?.secrets ? undefined : from.login);
+  const userAgent = copyingClients.migration;
+  using source = new Store("--from", { ...from, userAgent }, ended.signal);
+  using store = new Store(
+    "--to",
+    { ...to, userAgent },
+    ended.signal,
+    to.tls?.secrets ? undefined : from.login,
+  );
   let savedTarget: string | undefined;
   const save = async (revision: Revision) => void (savedTarget = await saveTarget(store, revision, display));
   const choice = await chooseTarget(source, store, {
@@ -366,6 +373,20 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   });
 }
 
+async function promotionOutcome(store: Store, hasStoredSnapshot: boolean): Promise<string> {
+  const check = "and check with keelson status that it accepts writes";
+  // A disk that had no space for the snapshot may have none for writes either.
+  if (!hasStoredSnapshot)
+    return `the cluster is promoted, but its disk is almost full. Free up space, ${check}`;
+  // The promotion has succeeded, so a failure here must not fail the command.
+  const status = await store.call("status", {}).catch(() => undefined);
+  if (status === undefined)
+    return "the cluster is promoted; check with keelson status that it accepts writes";
+  return status.errors.some((text) => text.includes("NOSPACE"))
+    ? `the cluster is promoted, but has a NOSPACE alarm. Raise --quota-backend-bytes, ${check}`
+    : "the cluster now accepts writes";
+}
+
 async function release(call: MigrateCall): Promise<void> {
   const { flags, say } = call;
   using store = new Store(
@@ -379,11 +400,7 @@ async function release(call: MigrateCall): Promise<void> {
     return say(
       "the target now accepts writes. It was not compared with the source, and later writes to the source, and later changes of its users and passwords, are missing",
     );
-  // A disk that had no space for the snapshot may have none for writes either.
-  const outcome =
-    released.snapshot === undefined
-      ? "the cluster is promoted, but its disk is almost full. Free up space, and check with keelson status that it accepts writes"
-      : "the cluster now accepts writes";
+  const outcome = await promotionOutcome(store, released.snapshot !== undefined);
   say(
     `${outcome}. Point the clients at it; those whose certificates were revoked on the source need new ones here too`,
   );

@@ -1,4 +1,5 @@
 /** The Worker of `engine-thread.ts`. It connects to the source, and reads its snapshots. */
+import { copyingClients } from "../../base/domain/copying-clients";
 import { messageOf } from "../../base/errors";
 import { names } from "../../client/names";
 import { readStandbyLogin } from "../../config/standby-settings";
@@ -54,7 +55,7 @@ function optionsOf({ settings, dataDirectory }: EngineJob): EngineOptions {
       login: readStandbyLogin(settings),
       names,
       dialTimeoutMs,
-      userAgent: "keelson-standby",
+      userAgent: copyingClients.standby,
     }),
     ports: systemPorts,
     downloads: {

@@ -38,6 +38,7 @@ import type { PinnedSnapshot } from "../../storage/ports";
 import type { Call, ServerStream } from "../../api/call";
 import { etcdClusterVersion, etcdLevel } from "../../base/version";
 import { waitIn } from "../../base/trace";
+import { discardsSnapshots } from "../../base/domain/copying-clients";
 import { noteDownload } from "../status/last-backup";
 import { Gate } from "../../api/gate";
 import { checkRoot } from "../auth/permissions";
@@ -250,7 +251,8 @@ export class MaintenanceService {
         }
       }
       this.#send(stream, await snapshot.digest(), 0);
-      if (!call.canceled) await noteDownload(this.member.options.dataDirectory, taken);
+      if (!call.canceled && !discardsSnapshots(call.userAgent))
+        await noteDownload(this.member.options.dataDirectory, taken);
     } catch (error) {
       if (this.member.stopping) throw refuse("stopped");
       if (call.canceled) throw refuse("canceled");

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { untilCondition } from "../../tools/conditions";
-import { freePorts, scratchDir } from "../../tools/server";
+import { freePorts, scratchDir, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
 import { put, quickEtcd, Stage } from "../migration/support";
@@ -53,6 +53,20 @@ test.each(etcdReleases)(
     expect(await (await fetch(`${standby.url}/ui/`)).text()).toMatch(/alarms[^]*NOSPACE/);
   },
 );
+
+test("the downloads of a standby and of a migration do not count as backups of a Keelson source", async () => {
+  await using stage = new Stage();
+  const [source, target] = await Promise.all([stage.own(startKeelson()), stage.own(startKeelson())]);
+  await put(stage.client(source.url), "key");
+  const standby = await startStandby(stage, source.url);
+  await untilCaughtUp(standby);
+  await stage.migrate("--from", source.url, "--to", target.url, "--dry-run").output();
+  await untilCondition(standby.url, "standby-source", "verified");
+  expect((await overviewOf(standby)).standby!.source!.software).toBe("keelson");
+  expect((await overviewOf(source)).lastBackup).toBeNull();
+  for await (const _piece of await stage.client(source.url).stream("snapshot", {}));
+  await until("a client's download counts", async () => (await overviewOf(source)).lastBackup !== null);
+});
 
 test("a standby reports that its source has no leader", async () => {
   await using stage = new Stage();
