@@ -104,9 +104,6 @@ export class StandbyEngine {
     if (advice !== undefined) {
       await this.#noteCredentials();
       text += `; ${advice}`;
-      if ((await this.host.view()).record.access?.hasUsers === true)
-        text +=
-          "; until then, password logins are suspended, and users that the source has removed can still use their certificates";
     }
     this.#problems.set(endpoint, text);
     const byText = Map.groupBy(this.#problems.keys(), (one) => this.#problems.get(one));

@@ -58,6 +58,8 @@ async function listAccounts(source: StandbySource): Promise<Pick<AuthContents, "
 export function adviceOnDenial(error: unknown): string | undefined {
   if (wasRefused(error, "authFailed"))
     return "check --standby-user and --standby-password-file; the user must exist on the source, and have that password";
+  if (wasRefused(error, "noPasswordUser"))
+    return "use --standby-cert and --standby-key instead of --standby-user, or set that user's password on the source";
   if (wasRefused(error, "certificateRevoked"))
     return "issue a new certificate on the source, and replace the files of --standby-cert and --standby-key";
   if (wasRefused(error, "userEmpty", "userNotFound", "permissionDenied"))

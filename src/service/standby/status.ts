@@ -13,6 +13,9 @@ import { type SourceFacts, sourceFactsOf } from "./source-report";
 
 const { lagWarningSeconds, comparisonWarningHours } = conditionTable.standby.levels;
 
+/** The manual promises that access is withdrawn within this time. */
+const accessAgeMsMax = 60_000;
+
 export const standbyStates = ["following", "behind", "copying", "paused", "stopped"] as const;
 
 /** REST returns this. */
@@ -116,7 +119,10 @@ export function standbyCondition(facts: ConditionFacts): Condition | undefined {
   if (!facts.hasSource) return lacksFlag;
   const ofMember = facts.isUnprotected ? unprotected : undefined;
   if (activity === undefined && facts.hasLeader) return ofMember;
-  if (!keepsUp(status)) return notKeepingUp(record, status, activity?.text ?? "this member has no leader");
+  if (!keepsUp(status)) {
+    const condition = notKeepingUp(record, status, activity?.text ?? "this member has no leader");
+    return { ...condition, text: condition.text + staleAccessText(record, facts.nowMs) };
+  }
   return ofMember ?? keepingUp(record, status, facts);
 }
 
@@ -135,6 +141,13 @@ const unprotected = failed(
   "Clients on other machines are rejected, because the source requires credentials and this member does not.",
   "Use --secure, enable authentication, or require client certificates on all listeners.",
 );
+
+/** Whatever keeps the standby from reading the source's users may be hidden behind another cause. */
+function staleAccessText({ access, accessReadAtMs }: StandbyRecord, nowMs: number): string {
+  const readAtMs = Math.max(accessReadAtMs ?? 0, access?.passwords?.atMs ?? 0);
+  if (access?.hasUsers !== true || readAtMs === 0 || nowMs - readAtMs <= accessAgeMsMax) return "";
+  return ` It has not read the source's users since ${formatTime(readAtMs)}, so access that was withdrawn later may still work.`;
+}
 
 function notKeepingUp(record: StandbyRecord, { state, lagMs }: StandbyStatus, cause: string): Condition {
   const { confirmed, divergence, gap } = record;

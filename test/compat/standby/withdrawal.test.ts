@@ -50,7 +50,10 @@ test.each(etcdReleases)("a standby at its quota withdraws access: etcd %s", asyn
   await untilCondition(standby.url, "standby", "behind its source", rootHeaders, patienceMs);
   await source.call("userDelete", { name: "eve" });
   await untilWithdrawn(copy, "eve");
-  await release().result();
+  const run = release();
+  await run.result();
+  const isWritable = (await outcomeOf(put(copy, "own"))) === "accepted";
+  expect(isWritable || run.said().includes("has a NOSPACE alarm")).toBe(true);
   expect(await read()).toContain("authentication failed");
 });
 
@@ -73,7 +76,9 @@ test.each(etcdReleases)(
     await stage.client(server.url, renewed).call("userDelete", { name: "eve" });
     const isSuspended = () => Bun.sleep(500).then(async () => (await read()).includes("suspended"));
     await until("logins are suspended", isSuspended, patienceMs);
-    await until("it says so", () => standby.log().includes("can still use their certificates"));
+    await until("it says why", () =>
+      standby.log().includes("check --standby-user and --standby-password-file"),
+    );
 
     writeFileSync(passwordFile, renewed.password);
     await untilWithdrawn(stage.client(standby.url, renewed), "eve");
