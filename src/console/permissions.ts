@@ -35,7 +35,7 @@ export class Permissions {
   }
 
   /** Throws if the page or action is for a change that the cluster refuses at present, as a standby does. */
-  checkWritable(call: Call, route: Route, url = ""): void {
+  checkWritable(call: Call, route: Route, url: string | undefined): void {
     const refusal = this.#isReadOnly ? this.#readOnlyRefusalOf(call, route, url) : undefined;
     if (refusal !== undefined) throw refuse(refusal);
   }
@@ -44,8 +44,9 @@ export class Permissions {
     return this.rights.readOnlyRefusalOf("keys") !== undefined;
   }
 
-  #readOnlyRefusalOf(call: Call, route: Route, url: string): RefusalName | undefined {
-    const changed = changedBy(route, this.rights.of(call), new Query(rawTarget(url)?.query ?? ""));
+  #readOnlyRefusalOf(call: Call, route: Route, url: string | undefined): RefusalName | undefined {
+    const query = url === undefined ? undefined : new Query(rawTarget(url)?.query ?? "");
+    const changed = changedBy(route, this.rights.of(call), query);
     return changed && this.rights.readOnlyRefusalOf(changed);
   }
 
@@ -61,8 +62,9 @@ export class Permissions {
     const found = use === "action" ? findAction(path) : findPage(path);
     if (found === undefined) return undefined;
     try {
-      this.check(call, found.route, use === "link" ? url.split("#")[0] : undefined);
-      this.checkWritable(call, found.route, url.split("#")[0]);
+      const withParameters = use === "link" ? url.split("#")[0] : undefined;
+      this.check(call, found.route, withParameters);
+      this.checkWritable(call, found.route, withParameters);
       return true;
     } catch (error) {
       if (error instanceof StoreError || error instanceof Problem) return false;
@@ -78,9 +80,14 @@ export class Permissions {
 }
 
 /** A route changes keys if it says so, or if the caller could not use it without write access. */
-function changedBy({ changes, permission, allows }: Route, may: Rights, query: Query): Changed | undefined {
+function changedBy(
+  { changes, permission, allows }: Route,
+  may: Rights,
+  query: Query | undefined,
+): Changed | undefined {
   if (changes !== undefined) return changes;
   if (permission === "write" || permission === "lease-write") return "keys";
+  if (query === undefined) return undefined;
   const reader: Rights = {
     ...may,
     write: () => false,
