@@ -21,12 +21,15 @@ const trialMs = 10_000;
 type Space = Pick<SourceStatus, "sizeBytes" | "usedBytes" | "quotaBytes">;
 
 /**
- * By how much the used part of the database may grow during a download: half of what is left of the quota. The basis
- * is not the file, which stays enlarged, because each further attempt would then bring it closer to the quota.
+ * By how much the used part of the database may grow during a download: half of what the file may still grow by, and a
+ * quarter of its free pages. Large values may not fit into those, and the file stays enlarged after an abandoned download.
+ * If they counted fully, each further attempt would bring it closer to the quota.
  */
 function allowanceOf({ sizeBytes, usedBytes, quotaBytes }: Space): number {
-  if (quotaBytes === undefined) return Math.max(usedBytes / 5, (sizeBytes - usedBytes) / 2);
-  return quotaBytes < 0 ? Infinity : Math.max(0, quotaBytes - usedBytes) / 2;
+  // Without free pages, this lets a source with an unknown quota grow by a fifth.
+  const limitBytes = quotaBytes ?? 1.4 * usedBytes;
+  if (limitBytes < 0) return Infinity;
+  return Math.max(0, limitBytes - sizeBytes) / 2 + (sizeBytes - usedBytes) / 4;
 }
 
 /** The file may grow although it has free pages, if a large value fits into none of the gaps. */
