@@ -126,6 +126,9 @@ test("a trial and its revert under the previous release do not hold up the rollo
 
 test("a recovery applies a newer file, and reports an older one until keelson apply", async () => {
   const [member] = await start(1);
+  const untilVerified = () => untilCondition(member.clientUrl, "setup-file", "verified", basic(rootLogin));
+  // A new cluster may apply its first file before it can record that file's history.
+  await untilVerified();
   await restart(member, "new");
   expect(await keelson("backup", "now")).not.toContain("rror");
   const recoverWith = async (password: string): Promise<void> => {
@@ -135,7 +138,6 @@ test("a recovery applies a newer file, and reports an older one until keelson ap
       begin: ["--name", member.name, `--restore-from=${join(folder, "backups")}`],
     });
   };
-  const untilVerified = () => untilCondition(member.clientUrl, "setup-file", "verified", basic(rootLogin));
 
   await recoverWith("old");
   await expectInEffect("new");

@@ -116,7 +116,8 @@ describe.each([
     await expectStatus(scene, m1, "The file would change restored or copied access");
     const edited = { ...file, ...unrelatedEdit };
     const before = scene.versions;
-    await scene.restart(m1, edited);
+    // If the members had different files that both match the cluster, either could take effect.
+    await rollOut(scene, edited);
     expect(scene.versions).toBe(before);
     await scene.apply(edited);
     await expectStatus(scene, m1, "verified");
