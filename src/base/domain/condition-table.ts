@@ -137,7 +137,7 @@ export const conditionTable = {
   },
   /** Warning: a standby's source has an alarm, no leader or a nearly full quota, or `--standby-of` lists former members. */
   "standby-source": {
-    title: "Standby's source",
+    title: "Standby source",
     page: ["Open the standby guide", "/ui/help/standby#monitor-a-standby"],
     remedy: "Check the source.",
     levels: { quotaWarningShare: 0.8, reportAgeSecondsMax: 60 },
