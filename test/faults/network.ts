@@ -8,6 +8,8 @@ import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
 /** Bytes that one direction of one connection may hold back before its sender has to wait. */
 const heldBytesMax = 1024 ** 2;
+/** One read may return a megabyte. Delivered at once, that would make a slow link look silent until then. */
+const pieceBytes = 64 * 1024;
 
 /** What happens to everything that one side sends to another. */
 class Link {
@@ -60,9 +62,12 @@ class Pump {
       return;
     }
     const now = performance.now();
-    const transferMs = (bytes.length / this.link.bytesPerSecond) * 1000;
-    this.#freeAt = Math.max(now, this.#freeAt) + transferMs;
-    this.#held.push({ bytes, dueAt: this.#freeAt + this.link.delayMs });
+    for (let at = 0; at < bytes.length; at += pieceBytes) {
+      const piece = bytes.subarray(at, at + pieceBytes);
+      const transferMs = (piece.length / this.link.bytesPerSecond) * 1000;
+      this.#freeAt = Math.max(now, this.#freeAt) + transferMs;
+      this.#held.push({ bytes: piece, dueAt: this.#freeAt + this.link.delayMs });
+    }
     this.#heldBytes += bytes.length;
     if (this.#heldBytes > heldBytesMax) this.source.pause();
     this.run();
