@@ -4,7 +4,7 @@ import { untilCondition } from "../../tools/conditions";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
 import { enableAuth, Stage } from "../migration/support";
-import { fill, fourMbitPerSecond, mebibyte, SourceLink, Writer } from "./slow-source";
+import { fill, fourMbitPerSecond, mebibyte, snapshotsRequested, SourceLink, Writer } from "./slow-source";
 import {
   addReader,
   expectInSync,
@@ -17,7 +17,8 @@ import {
   untilWithdrawn,
 } from "./support";
 
-const quotaBytes = 64 * mebibyte;
+/** Large enough that a few values of 1 MB do not use up the allowance of a download over the fast link. */
+const quotaBytes = 128 * mebibyte;
 
 // Most of the time is spent waiting for the pace of snapshots, so the releases run at the same time.
 test.concurrent.each(etcdReleases.filter(([release]) => ["3.4", "3.7"].includes(release)))(
@@ -36,19 +37,20 @@ test.concurrent.each(etcdReleases.filter(([release]) => ["3.4", "3.7"].includes(
     const link = await SourceLink.open(stage, source.etcd.url, fourMbitPerSecond);
     const standby = await startStandby(stage, link.url, rootFlags());
     const copy = stage.client(standby.url, root);
-    const untilAbandoned = async (): Promise<void> => {
-      const logged = standby.log().length;
-      const isAbandoned = () => standby.log().includes("abandoned to protect the source", logged);
-      await until(
-        "a download ends",
-        () => isAbandoned() || source.writer.refusals.length > 0,
-        3 * patienceMs,
-      );
-      expect(source.writer.refusals).toEqual(control.writer.refusals);
+    /** After its trial, a download is abandoned, or requested again with a later deadline. */
+    const untilDownloadIsJudged = async (): Promise<void> => {
+      const [logged, requested] = [standby.log().length, await snapshotsRequested(source.etcd)];
+      const isJudged = async () =>
+        standby.log().includes("abandoned to protect the source", logged) ||
+        source.writer.refusals.length > 0 ||
+        (await Bun.sleep(500).then(() => snapshotsRequested(source.etcd))) >= requested + 2;
+      await until("a download is judged", isJudged, 3 * patienceMs);
+      expect(source.writer.refusals).toEqual([]);
     };
 
     // The first copy does not fit through the link.
-    await untilAbandoned();
+    await untilDownloadIsJudged();
+    await untilCondition(standby.url, "standby", "abandoned to protect the source");
     link.limit(Infinity);
     await untilCaughtUp(standby, 2 * patienceMs);
     link.limit(fourMbitPerSecond);
@@ -58,8 +60,7 @@ test.concurrent.each(etcdReleases.filter(([release]) => ["3.4", "3.7"].includes(
     link.cut();
     await untilCondition(standby.url, "standby", "behind its source", rootHeaders, patienceMs);
     link.limit(fourMbitPerSecond);
-    await untilAbandoned();
-    await untilCondition(standby.url, "standby", "abandoned to protect the source", rootHeaders);
+    await untilDownloadIsJudged();
 
     await source.client.call("userDelete", { name: "eve" });
     await control.client.call("userDelete", { name: "eve" });
