@@ -119,6 +119,11 @@ export const stopRecheckLevel = 7;
 /** The cluster can be a standby of another cluster (`state/standby/`). */
 export const standbyLevel = 8;
 
+// Level 9 (release 0.8.0)
+
+/** The cluster remembers what each member has acknowledged, and so detects an old copy of a disk (`consensus/receipts.ts`). */
+export const receiptsLevel = 9;
+
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.
  * The number alone makes older releases refuse the database: 0.1.0 does not read the feature level, and would serve all keys
@@ -127,7 +132,7 @@ export const standbyLevel = 8;
 export const guardedFormat = 3;
 
 /** The newest level that this build knows. */
-export const newestLevel = 8;
+export const newestLevel = 9;
 
 /**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.
