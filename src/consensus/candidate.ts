@@ -2,11 +2,11 @@
  * The candidate's side of an election. It requests pre-votes (thesis §9.6) and votes (paper §5.2), and counts the
  * answers. A pre-vote does not change the voter's state.
  */
-import { noMember } from "../base/ids";
-import type { Core } from "./core";
+import { type MemberId, noMember } from "../base/ids";
+import type { Core, Vote } from "./core";
 import { becomeLeader } from "./leader";
 import type { MessageOf } from "./messages";
-import { isVoter, voteResult } from "./quorum";
+import { isVoter, quorumHolds, voteResult } from "./quorum";
 
 type CampaignKind = "pre-vote" | "vote" | "transfer";
 
@@ -34,14 +34,15 @@ export function campaign(core: Core, kind: CampaignKind): void {
   // Vote requests are sent only after the log and the term are on disk. Voters judge a candidate by its last
   // entry, so a request must not claim entries that a crash could lose.
   const outbox = kind === "pre-vote" ? core.sendNow : core.sendAfterPersist;
-  for (const to of core.voters) if (to !== core.id) outbox.push({ ...message, to });
+  for (const to of core.voters)
+    if (to !== core.id) outbox.push({ ...message, to, receipt: core.receipts.get(to) });
   if (kind === "pre-vote") count(core);
 }
 
 function becomePreCandidate(core: Core): void {
   core.becomeFollower(core.term, noMember);
   core.role = "pre-candidate";
-  core.votes.set(core.id, true);
+  core.votes.set(core.id, "granted");
 }
 
 /** The member's own vote counts only once it is on disk; see `ownVotePersisted`. */
@@ -54,7 +55,7 @@ function becomeCandidate(core: Core): void {
 /** Counts the candidate's own vote. Called when its term and vote are on disk (R7). */
 export function ownVotePersisted(core: Core): void {
   if (core.role !== "candidate" || core.votes.has(core.id)) return;
-  core.votes.set(core.id, true);
+  core.votes.set(core.id, "granted");
   count(core);
 }
 
@@ -62,6 +63,7 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
   const expectedRole = message.kind === "vote-answer" ? "candidate" : "pre-candidate";
   if (core.role !== expectedRole) return;
   if (message.kind === "pre-vote-answer" && message.granted && message.term !== core.term + 1) return;
+  core.noteOutdated(message.from, message.isOutdated === true);
   learnCommit(core, message);
   if (core.log.hasUnappliedConfiguration) {
     // R10: a membership change is committed but not applied, so this member may have an outdated list of voters. It
@@ -69,8 +71,13 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
     core.becomeFollower(core.term, noMember);
     return;
   }
-  if (!core.votes.has(message.from)) core.votes.set(message.from, message.granted);
+  if (!core.votes.has(message.from)) core.votes.set(message.from, voteOf(message));
   count(core);
+}
+
+function voteOf({ granted, isOutdated }: MessageOf<"pre-vote-answer" | "vote-answer">): Vote {
+  if (!granted) return "refused";
+  return isOutdated === true ? "outdated" : "granted";
 }
 
 /** Adopts the voter's commit index, if the candidate's log has the same entry (same term) at that index. */
@@ -82,17 +89,27 @@ function learnCommit(core: Core, message: MessageOf<"pre-vote-answer" | "vote-an
 
 /** Counts the votes, and acts if this member has won or lost. Only the voters in its own configuration count. */
 function count(core: Core): void {
-  switch (voteResult(core.voters, (id) => core.votes.get(id))) {
-    case "won":
-      if (core.role === "pre-candidate") campaign(core, "vote");
-      else becomeLeader(core);
-      return;
-    case "lost":
-      core.becomeFollower(core.term, noMember);
-      return;
-    case "pending":
-      return;
+  const { voters, votes } = core;
+  const hasMajority = quorumHolds(voters, (id) => votes.get(id) === "granted");
+  if (hasMajority || isUnanimous(core)) {
+    if (core.role === "pre-candidate") campaign(core, "vote");
+    else becomeLeader(core, { honorsReceipts: hasMajority });
+    return;
   }
+  const result = voteResult(voters, (id) => (votes.has(id) ? votes.get(id) !== "refused" : undefined));
+  if (result === "lost") core.becomeFollower(core.term, noMember);
+}
+
+/**
+ * R18: outdated votes count only if all voters vote for the candidate, which then has the newest log that is left. This
+ * recovers a cluster whose disks were all restored.
+ *
+ * A membership change in the log may have been committed without the candidate's knowledge. There may then be one more
+ * voter, with a newer log.
+ */
+function isUnanimous({ voters, votes, log }: Core): boolean {
+  const isInFavor = (id: MemberId): boolean => votes.has(id) && votes.get(id) !== "refused";
+  return voters.every(isInFavor) && !log.hasPendingConfiguration;
 }
 
 /**

@@ -8,7 +8,10 @@ import type { Leadership } from "./leadership";
 import { Log } from "./log";
 import type { ConsensusOptions, InitialState, Role } from "./options";
 import { isAlone, isVoter, type Voters } from "./quorum";
-import type { Configuration, ConfirmedRead, HardState, Message, SnapshotPosition } from "./types";
+import type { Configuration, ConfirmedRead, HardState, Message, Receipts, SnapshotPosition } from "./types";
+
+/** "outdated" is a vote that was granted by a member whose log lacks its receipt (R18). */
+export type Vote = "granted" | "outdated" | "refused";
 
 export class Core {
   readonly options: ConsensusOptions;
@@ -31,7 +34,11 @@ export class Core {
    * Votes received in the current campaign. The member's own vote is added only after it is persisted. Its own pre-vote
    * is added immediately.
    */
-  votes = new Map<MemberId, boolean>();
+  votes = new Map<MemberId, Vote>();
+  /** The receipts that the cluster has recorded, as far as this member has applied them. */
+  receipts: Receipts = new Map();
+  /** See `BriefStatus.outdated`. It is only reported. */
+  outdated: readonly MemberId[] = [];
 
   configuration: Configuration;
 
@@ -62,6 +69,8 @@ export class Core {
    */
   commitDue = false;
   #commitElapsed = 0;
+  /** Before the restart, this member may have applied the entries up to here, and known the receipts in them. */
+  readonly #commitAtStart: LogIndex;
 
   constructor(options: ConsensusOptions, initial: InitialState) {
     const { hardState, configuration } = initial;
@@ -84,6 +93,7 @@ export class Core {
     this.term = behind ? this.log.lastTerm : hardState.term;
     this.vote = behind ? noMember : hardState.vote;
     this.backlogEnd = this.log.lastIndex;
+    this.#commitAtStart = this.log.commit;
     this.configuration = configuration;
     this.handedHardState = hardState;
     this.#drawElectionTimeout();
@@ -94,11 +104,12 @@ export class Core {
   }
 
   /**
-   * Only a voter may campaign, and not while it leads, installs a snapshot, or has a committed membership
-   * change to apply (R10).
+   * Only a voter may campaign, and not while it leads, installs a snapshot, has a committed membership change to apply
+   * (R10), or replays entries that may contain receipts (R18). A sole voter needs no receipts.
    */
   get mayCampaign(): boolean {
     if (this.role === "leader" || this.installing !== undefined) return false;
+    if (this.log.applied < this.#commitAtStart && !this.alone) return false;
     return isVoter(this.voters, this.id) && !this.log.hasUnappliedConfiguration;
   }
 
@@ -161,6 +172,13 @@ export class Core {
     );
     this.leader = leader;
     this.electionElapsed = 0;
+    if (this.outdated.length > 0) this.outdated = [];
+  }
+
+  /** Notes what an election has shown about the log of member `id`. */
+  noteOutdated(id: MemberId, isOutdated: boolean): void {
+    const others = this.outdated.filter((other) => other !== id);
+    this.outdated = isOutdated ? [...others, id] : others;
   }
 
   /**

@@ -4,6 +4,7 @@ import { campaign, startCampaign } from "./candidate";
 import type { Core } from "./core";
 import { LostEntriesError } from "./lost-entries";
 import type { MessageOf } from "./messages";
+import { requireReceipt } from "./receipts";
 import type { SnapshotPosition } from "./types";
 
 /**
@@ -117,17 +118,19 @@ function answerAppend(
 }
 
 export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
+  const { log } = core;
+  const { commit, receipt } = message;
+  // A heartbeat's commit index never exceeds what this member has acknowledged, so it is a receipt without a term.
+  if (commit > log.lastIndex)
+    throw new LostEntriesError(core.id, { acknowledged: commit, lastIndex: log.lastIndex });
+  requireReceipt(core, receipt);
   core.follow(message.from);
-  if (core.installing === undefined) {
-    const { lastIndex } = core.log;
-    // A heartbeat's commit index never exceeds what this member has acknowledged. Acknowledged entries were on
-    // disk, so the log must still have them.
-    if (message.commit > lastIndex) throw new LostEntriesError(core.id, message.commit, lastIndex);
-    core.log.commitTo(message.commit);
-  }
+  // An old copy of the log may end with entries that a leader has since replaced. They must not be committed.
+  const isKnownToMatch = commit <= (receipt?.index ?? 0) || log.lastTerm === message.term;
+  if (core.installing === undefined && isKnownToMatch) log.commitTo(commit);
   // The answer carries the term, so the term must be on disk first (R7). But the answer acknowledges no entries, so
   // it need not wait until entries are synced. Waiting would delay linearizable reads.
-  const { persistedTerm } = core.log.unstable;
+  const { persistedTerm } = log.unstable;
   const outbox = persistedTerm === core.term ? core.sendNow : core.sendAfterPersist;
   outbox.push({
     kind: "heartbeat-answer",
@@ -140,6 +143,7 @@ export function onHeartbeat(core: Core, message: MessageOf<"heartbeat">): void {
 
 /** Installs the leader's snapshot, unless the log already has the last entry that the snapshot includes (R14). */
 export function onSnapshot(core: Core, message: MessageOf<"snapshot">): void {
+  requireReceipt(core, message.receipt);
   core.follow(message.from);
   const { log } = core;
   const { position } = message;

@@ -11,6 +11,7 @@ import { Leadership } from "./leadership";
 import type { MessageOf } from "./messages";
 import type { ConfigurationResult, ProposalResult, ReadResult, TransferResult } from "./options";
 import { isVoter, quorumHolds, quorumIndex } from "./quorum";
+import { honorReceipts, newestReceipt } from "./receipts";
 import { flushAppends } from "./replication";
 import type { ConfigurationChange, SnapshotPosition } from "./types";
 
@@ -24,16 +25,18 @@ function leadershipOf(core: Core): Leadership {
  * Called when the election is won. The leader first appends an empty entry (thesis §6.4), because it can commit older
  * entries only by committing an entry of its own term.
  */
-export function becomeLeader(core: Core): void {
+export function becomeLeader(core: Core, { honorsReceipts }: Pick<Leadership, "honorsReceipts">): void {
   assert(core.role === "candidate", `a ${core.role} cannot become leader`);
   const { log } = core;
-  const leadership = new Leadership();
+  const leadership = new Leadership(honorsReceipts);
   core.role = "leader";
   core.leader = core.id;
   core.electionElapsed = 0;
   core.votes.clear();
+  core.outdated = [];
   core.leadership = leadership;
   leadership.follow(core.configuration, core.id, log.lastIndex, core.options);
+  honorReceipts(core);
   leadership.pendingConfigurationIndex = log.lastIndex;
   leadership.openingIndex = log.push(core.term, "command", emptyBytes);
   leadership.uncommittedBytes = log.bytesBetween(log.commit + 1, log.lastIndex);
@@ -92,6 +95,7 @@ function sendHeartbeats(core: Core, leadership: Leadership, learnersToo: boolean
       term: core.term,
       commit,
       readRound,
+      receipt: newestReceipt(core, follower),
     });
   }
 }
@@ -319,7 +323,16 @@ export function offerSnapshot(core: Core, position: SnapshotPosition): void {
     }
     follower.snapshotIndex = position.index;
     follower.learned = { index: position.index, term: position.term };
-    core.sendNow.push({ kind: "snapshot", from: core.id, to: follower.id, term: core.term, position });
+    // A snapshot would bring an outdated member up to date, so the member must check its receipt first (R18).
+    const receipt = newestReceipt(core, follower);
+    core.sendNow.push({
+      kind: "snapshot",
+      from: core.id,
+      to: follower.id,
+      term: core.term,
+      position,
+      receipt,
+    });
   }
 }
 

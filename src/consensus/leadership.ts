@@ -32,6 +32,11 @@ export class Leadership {
   /** Ranges of entries that the next Ready asks storage for. */
   wanted: { low: LogIndex; high: LogIndex; bytesMax: number }[] = [];
 
+  constructor(
+    /** False if the election needed outdated votes (R18). Those members must catch up, or there would be no quorum. */
+    readonly honorsReceipts: boolean,
+  ) {}
+
   /** The lowest match index of all members. `lastIndex` is the leader's own last index. */
   lowestMatch(lastIndex: LogIndex): LogIndex {
     let lowest = lastIndex;

@@ -351,6 +351,11 @@ export class Log {
     while (this.#configurations.length > 0 && this.#configurations[0]! <= index) this.#configurations.shift();
   }
 
+  /** True if the log may contain a membership change that is not applied, whether or not it is known to be committed. */
+  get hasPendingConfiguration(): boolean {
+    return this.#configurations.length > 0 || this.hasUnappliedConfiguration;
+  }
+
   /** True if the log may contain a membership change that is committed but not yet applied (R10). */
   get hasUnappliedConfiguration(): boolean {
     if (this.#applied < Math.min(this.#unseenThrough, this.#commit)) return true;

@@ -3,18 +3,36 @@ import { InvariantError } from "../base/assert";
 import { hexId, type LogIndex, type MemberId } from "../base/ids";
 import { keepData } from "../base/text/keep-data";
 
-/** Raft's guarantees no longer hold for this member. The cause is its disk or an operator, not a bug. */
+interface Position {
+  readonly acknowledged: LogIndex;
+  readonly lastIndex: LogIndex;
+}
+
+/**
+ * This member is outdated (R18). The cause is its disk or an operator, not a bug. Raft's state stays valid, but the member
+ * must take no further part.
+ */
 export class LostEntriesError extends InvariantError {
+  /** What the log lacks. */
+  readonly finding: string;
   readonly remedy: string;
 
-  constructor(id: MemberId, acknowledged: LogIndex, lastIndex: LogIndex) {
+  /** `position` is absent if a peer has compared the logs. */
+  constructor(id: MemberId, position?: Position) {
+    const finding = findingOf(position);
     const remedy =
       `remove member ${hexId(id)} from the cluster and add it again with an empty data directory. If this is a ` +
       `copy of a running member's data directory, empty only the copy. ${keepData}`;
-    super(
-      `this member acknowledged log entry ${acknowledged}, but its log ends at ${lastIndex}, so its disk has lost ` +
-        `data; ${remedy}`,
-    );
+    super(`this member ${finding}, so its disk has lost data or was restored from an old copy; ${remedy}`);
+    this.finding = finding;
     this.remedy = remedy;
   }
+}
+
+function findingOf(position: Position | undefined): string {
+  if (position === undefined)
+    return "has also run with a newer log, and acknowledged entries that this log lacks";
+  const { acknowledged, lastIndex } = position;
+  const found = lastIndex < acknowledged ? `ends at ${lastIndex}` : "has an earlier entry at that index";
+  return `acknowledged log entry ${acknowledged}, but its log ${found}`;
 }

@@ -1,6 +1,6 @@
 /** Stateless validation of Raft messages. */
 import { noMember, type LogIndex, type Term } from "../base/ids";
-import type { Message } from "./types";
+import type { Message, Receipt } from "./types";
 
 export type MessageKind = Message["kind"];
 export type MessageOf<Kind extends MessageKind> = Extract<Message, { readonly kind: Kind }>;
@@ -12,6 +12,11 @@ export type MessageOf<Kind extends MessageKind> = Extract<Message, { readonly ki
 export function wellFormed(message: Message): boolean {
   if (!isCounter(message.term) || message.term === 0) return false;
   if (message.from === noMember || message.to === noMember) return false;
+  if ("receipt" in message && !isReceipt(message.receipt)) return false;
+  return hasValidFields(message);
+}
+
+function hasValidFields(message: Message): boolean {
   switch (message.kind) {
     case "pre-vote":
     case "vote":
@@ -56,6 +61,10 @@ function entriesContinue(message: MessageOf<"append">): boolean {
     term = entry.term;
   }
   return Number.isSafeInteger(index);
+}
+
+function isReceipt(receipt: Receipt | undefined): boolean {
+  return receipt === undefined || (isCounter(receipt.index) && isCounter(receipt.term));
 }
 
 function isCounter(value: number): boolean {

@@ -83,6 +83,8 @@ export interface BriefStatus extends HardState {
   readonly isHandingOver: boolean;
   /** The last entry that this member has to catch up on, or had to. See `member/backlog.ts`. */
   readonly backlogEnd: LogIndex;
+  /** The members that elections have shown to be outdated since there last was a leader. It may include this member. */
+  readonly outdated: readonly MemberId[];
 }
 
 export interface Status extends BriefStatus {

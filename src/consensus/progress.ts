@@ -8,11 +8,14 @@
 import { assert } from "../base/assert";
 import type { LogIndex, MemberId, Term } from "../base/ids";
 import { Inflights } from "./inflights";
+import type { Receipt } from "./types";
 
 export class Progress {
   state: "probe" | "replicate" | "snapshot" = "probe";
   /** The highest log index known to be on this follower's disk. */
   match: LogIndex = 0;
+  /** The newest receipt that was computed or recorded for this follower. Use `newestReceipt` to read it. */
+  receipt: Receipt | undefined;
   /** The next entry to send. */
   next: LogIndex;
   /**

@@ -44,8 +44,17 @@ import type {
   TransferResult,
 } from "./options";
 import { hasReady, takeReady, type Announced } from "./ready";
+import { honorReceipts, receiptsOfVoters } from "./receipts";
 import { feedFollower } from "./replication";
-import type { Configuration, ConfigurationChange, Entry, Message, Ready, SnapshotPosition } from "./types";
+import type {
+  Configuration,
+  ConfigurationChange,
+  Entry,
+  Message,
+  Ready,
+  Receipts,
+  SnapshotPosition,
+} from "./types";
 import type { Completion } from "./unstable";
 import { onVoteRequest, refuseStaleVote } from "./vote";
 
@@ -121,7 +130,10 @@ export class Raft {
     else tickWithoutLead(this.#core);
   }
 
-  /** Takes a message from another member. Malformed, misdirected and outdated ones change nothing. */
+  /**
+   * Takes a message from another member. Malformed, misdirected and stale ones change nothing. Throws a
+   * `LostEntriesError` if a leader shows that this member is outdated (R18).
+   */
   step(message: Message): void {
     const core = this.#core;
     if (message.to !== core.id || message.from === core.id || !wellFormed(message)) return;
@@ -160,6 +172,17 @@ export class Raft {
    */
   readIndexWith(follower: MemberId, term: Term): LogIndex | undefined {
     return readIndexWith(this.#core, follower, term);
+  }
+
+  /** Call this at the start, and whenever the recorded receipts may have changed, before the next campaign (R18). */
+  setReceipts(receipts: Receipts): void {
+    this.#core.receipts = receipts;
+    honorReceipts(this.#core);
+  }
+
+  /** On the leader: the receipts that should replace the recorded ones. Empty on other members. */
+  newestReceipts(): Receipts {
+    return receiptsOfVoters(this.#core);
   }
 
   /** Makes a leader a follower, so that the others elect a new leader after their election timeout. */
@@ -316,6 +339,7 @@ export class Raft {
       transferee: leadership?.transferee ?? noMember,
       isHandingOver: core.isHandingOver && core.leader === noMember,
       backlogEnd: core.backlogEnd,
+      outdated: core.outdated,
     };
   }
 

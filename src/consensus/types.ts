@@ -39,6 +39,19 @@ export interface SnapshotPosition {
   readonly configuration: Configuration;
 }
 
+/** A committed entry that a member has acknowledged. Its log must have that entry from then on (R18). */
+export interface Receipt {
+  readonly index: LogIndex;
+  readonly term: Term;
+}
+
+export type Receipts = ReadonlyMap<MemberId, Receipt>;
+
+interface WithReceipt {
+  /** The addressee's receipt. Absent if the sender knows none, or if one of the two runs a release without receipts. */
+  readonly receipt?: Receipt | undefined;
+}
+
 interface MessageBase {
   readonly from: MemberId;
   readonly to: MemberId;
@@ -48,18 +61,20 @@ interface MessageBase {
 /** All messages that members send each other for consensus. */
 export type Message = MessageBase &
   (
-    | {
+    | (WithReceipt & {
         readonly kind: "pre-vote" | "vote";
         readonly lastIndex: LogIndex;
         readonly lastTerm: Term;
         readonly transfer: boolean;
-      }
+      })
     | {
         readonly kind: "pre-vote-answer" | "vote-answer";
         readonly granted: boolean;
         /** The voter's commit index, and the term of the entry at that index. The term is 0 if it is unknown. */
         readonly commit: LogIndex;
         readonly commitTerm: Term;
+        /** Present if the voter's log lacks the receipt of the request. */
+        readonly isOutdated?: true;
       }
     | {
         readonly kind: "append";
@@ -80,9 +95,9 @@ export type Message = MessageBase &
         readonly hintIndex: LogIndex;
         readonly hintTerm: Term;
       }
-    | { readonly kind: "heartbeat"; readonly commit: LogIndex; readonly readRound: number }
+    | (WithReceipt & { readonly kind: "heartbeat"; readonly commit: LogIndex; readonly readRound: number })
     | { readonly kind: "heartbeat-answer"; readonly readRound: number }
-    | { readonly kind: "snapshot"; readonly position: SnapshotPosition }
+    | (WithReceipt & { readonly kind: "snapshot"; readonly position: SnapshotPosition })
     | { readonly kind: "snapshot-status"; readonly ok: boolean }
     | { readonly kind: "timeout-now" }
   );

@@ -56,6 +56,9 @@ const kinds = [
   "call-answer",
   "read-index-with-term",
   "compressed-append",
+  // These two precede a message of another kind, and add a field to it.
+  "with-receipt",
+  "from-outdated",
 ] as const;
 type WireKind = (typeof kinds)[number];
 
@@ -90,6 +93,7 @@ export function encodeMessage(writer: ByteWriter, message: PeerMessage, runs?: r
     writer.varint(message.term);
     writeAppend(writer, message, false);
   } else {
+    writePrefix(writer, message);
     const hasTerm = message.kind === "read-index" && message.term !== undefined;
     writer.byte(kindNumbers.get(hasTerm ? "read-index-with-term" : message.kind)!);
     writeFields(writer, message);
@@ -112,10 +116,7 @@ export function decodeMessage(
   const reader = new ByteReader(bytes, start, end);
   const version = reader.byte();
   if (version !== codecVersion) throw new Malformed(`unsupported message version ${version}`);
-  const number = reader.byte();
-  const kind = kinds[number];
-  if (kind === undefined) throw new Malformed(`unknown message type ${number}`);
-  const message = readFields(reader, kind, onRun) as Fields<PeerMessage> & Partial<Ends>;
+  const message = readFields(reader, readKind(reader), onRun) as Fields<PeerMessage> & Partial<Ends>;
   if (reader.at < end) message.history = readHistory(reader);
   reader.finish();
   // Set `from` and `to` in place, because copying the message would cost more than decoding it.
@@ -130,6 +131,33 @@ export function messageLength(bytes: Buffer, at: number, bytesMax: number): numb
   if (length < headBytes) throw new Malformed("message too short");
   if (length > bytesMax) throw new Malformed(`invalid message size: ${length} bytes`);
   return length;
+}
+
+/** Returns the message as a release without receipts reads it. Only a peer that has sent one is told of `isOutdated`. */
+export function withoutReceipt(message: PeerMessage): PeerMessage {
+  return "receipt" in message ? { ...message, receipt: undefined } : message;
+}
+
+function writePrefix(writer: ByteWriter, message: PeerMessage): void {
+  if ("receipt" in message && message.receipt !== undefined) {
+    writer.byte(kindNumbers.get("with-receipt")!);
+    writer.varint(message.receipt.index);
+    writer.varint(message.receipt.term);
+  } else if ("isOutdated" in message) writer.byte(kindNumbers.get("from-outdated")!);
+}
+
+function readKind(reader: ByteReader): WireKind {
+  const number = reader.byte();
+  const kind = kinds[number];
+  if (kind === undefined) throw new Malformed(`unknown message type ${number}`);
+  return kind;
+}
+
+/** Reads the message after a prefix, which must be of one of the `allowed` kinds. */
+function readPrefixed<K extends Message["kind"]>(reader: ByteReader, ...allowed: K[]): Fields<Of<K>> {
+  const kind = readKind(reader) as K;
+  if (!allowed.includes(kind)) throw new Malformed(`unexpected prefix before a message of type ${kind}`);
+  return readConsensus(reader, kind) as Fields<Of<K>>;
 }
 
 function writeHistory(writer: ByteWriter, { mark, agreedIndex }: SentHistory): void {
@@ -272,6 +300,12 @@ function readFields(reader: ByteReader, kind: WireKind, onRun: RunListener | und
       const payloads = readRuns(reader, onRun);
       return readAppend(reader, reader.varint(), payloads);
     }
+    case "with-receipt": {
+      const receipt = { index: reader.varint(), term: reader.varint() };
+      return Object.assign(readPrefixed(reader, "pre-vote", "vote", "heartbeat", "snapshot"), { receipt });
+    }
+    case "from-outdated":
+      return { ...readPrefixed(reader, "pre-vote-answer", "vote-answer"), isOutdated: true };
     case "propose": {
       const term = reader.varint();
       const incarnation = reader.fixed64();
