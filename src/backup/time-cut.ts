@@ -12,6 +12,7 @@ import {
   uncertainRevisions,
   type UncertainRevisions,
 } from "../state/history/clock-jumps";
+import { receiptsKind } from "../state/receipts-record";
 import type { StateMachine } from "../state/state-machine";
 import type { Segment } from "./segment";
 
@@ -90,6 +91,7 @@ export class TimeCut {
 
 /** False for a member's bookkeeping. A starting member proposes that before it has checked its clock. */
 function isWrite({ operation }: Command): boolean {
-  if (operation.case === "record") return operation.value.kind !== clockJumpsKind.id;
+  if (operation.case === "record")
+    return ![clockJumpsKind.id, receiptsKind.id].includes(operation.value.kind);
   return operation.case !== "publishMember" && operation.case !== "clusterVersion";
 }

@@ -1,5 +1,6 @@
 /** Connects a member to the peer transport. The transport gets the member's identity and its message handlers. */
 import { newestLevel } from "../base/feature-level";
+import { LostEntriesError } from "../consensus/lost-entries";
 import type { BriefStatus } from "../consensus/raft";
 import { type ClusterId, hexId, noMember } from "../base/ids";
 import type { ManagedCluster } from "./managed/managed-cluster";
@@ -7,6 +8,7 @@ import { predatesMove } from "./managed/moves";
 import { foundingTerm } from "./membership/bootstrap";
 import type { MemberOptions } from "./options";
 import type { PeerDirectory } from "./membership/peer-directory";
+import { endsBefore, type RecordedReceipts } from "./membership/receipts";
 import type { PeerMessage } from "./requests/peer-message";
 import type { PeerHandler, Peers } from "./ports";
 import type { StagedFiles } from "./restore/staged-files";
@@ -33,7 +35,11 @@ interface ConnectParts {
   readonly incarnation: bigint;
   readonly opened: Pick<PeerHandler, "compressor">;
   readonly directory: PeerDirectory;
-  readonly managed: Pick<ManagedCluster, "isEnabled" | "record" | "isReportedRemoved" | "rolledBack">;
+  readonly managed: Pick<
+    ManagedCluster,
+    "isEnabled" | "record" | "isReportedRemoved" | "rolledBack" | "lostEntries"
+  >;
+  readonly receipts: Pick<RecordedReceipts, "of">;
   readonly receive: (message: PeerMessage) => void;
   /** Called when other members report that this one was removed. */
   readonly removed: () => void;
@@ -53,7 +59,7 @@ interface ConnectParts {
  */
 export function connect(
   peers: Peers,
-  { member, incarnation, opened, directory, managed, receive, removed, fatal }: ConnectParts,
+  { member, incarnation, opened, directory, managed, receipts, receive, removed, fatal }: ConnectParts,
 ): void {
   const { clusterId, id: memberId, state } = member;
   const { transfers, restore } = member.storage;
@@ -73,7 +79,7 @@ export function connect(
       incarnation,
       peerUrls: () => state.cluster.members().find(({ ID }) => ID === memberId)?.peerURLs ?? [],
       isFresh,
-      ...(managed.isEnabled && { logEnd }),
+      logEnd,
       levels: () => ({ oldest: state.featureLevel, newest: member.options.newestLevel ?? newestLevel }),
     },
     {
@@ -112,9 +118,10 @@ export function connect(
           ),
         );
       },
-      isOutdatedCopy: (id, end) => predatesMove(managed.record, id, end),
-      outdatedCopy: () =>
-        managed.rolledBack("its data is from before the member moved, and lacks acknowledged log entries"),
+      // The only process of a member is accepted, because its vote may be needed after all disks were restored (R18).
+      isOutdatedCopy: (id, end, isSecondProcess) =>
+        (isSecondProcess && endsBefore(end, receipts.of(id))) || predatesMove(managed.record, id, end),
+      outdatedCopy: () => managed.lostEntries(new LostEntriesError(memberId)),
       stranger(address) {
         if (directory.introduce(address, member.view.leader)) peers.setMembers(directory.addresses());
       },

@@ -212,7 +212,7 @@ export class ConsensusLoop {
       this.#lazyHardState = ready.hardState ?? this.#lazyHardState;
       if (ready.sendAfterPersist.length > 0) this.#send(ready.sendAfterPersist);
     }
-    if (hasRemoval) this.#persistCommit(this.#removal!.index);
+    if (hasRemoval) this.persistCommit(this.#removal!.index);
     if (ready.install !== undefined) this.#host.install(ready.install);
     if (ready.snapshotWanted) this.#host.snapshotWanted();
     if (ready.committed.length > 0) {
@@ -234,7 +234,9 @@ export class ConsensusLoop {
     return this.#removal !== before;
   }
 
-  #persistCommit(index: LogIndex): void {
+  /** Syncs a commit index, so that the entries up to it are applied again after a power failure, even without a leader. */
+  persistCommit(index: LogIndex): void {
+    if (index <= this.durableCommit) return;
     const { term, vote } = this.raft.briefStatus();
     const batch = { entries: [], hardState: { term, vote, commit: Math.max(index, this.#handedCommit) } };
     const pending = { batch, persist: undefined, sendAfterPersist: [], givenAtMs: this.clock.monotonicMs() };

@@ -20,7 +20,7 @@ import { assembleCluster } from "./assembly/cluster";
 import { assembleCore, type AuthListener, type Core } from "./assembly/core";
 import { assembleHealth, type HealthParts } from "./assembly/health";
 import { assembleLeases } from "./assembly/leases";
-import { assembleManaged, refuseUnusableData } from "./assembly/managed";
+import { assembleManaged, refuseSwappedData } from "./assembly/managed";
 import { assemblePriority } from "./assembly/priority";
 import { assembleRequests } from "./assembly/requests";
 import { type MemberParts, startParts, stopParts } from "./assembly/run";
@@ -69,7 +69,7 @@ interface Subjects {
   time: "logTimeMs" | "isLogTimeChecked" | "rollbackLeftMs";
   leases: "leases" | "renewals";
   quotas: "quotas" | "quotaMonitor" | "scheduler";
-  membership: "membership" | "guard" | "movedPeers" | "updateMember" | "priority" | "managed";
+  membership: "membership" | "guard" | "receipts" | "movedPeers" | "updateMember" | "priority" | "managed";
   storage: "storage" | "log" | "space" | "healer";
 }
 
@@ -89,6 +89,7 @@ export class Member {
   readonly raft: Pick<Core["raft"], "status" | "briefStatus">;
   readonly membership: Pick<MemberParts["membership"], "add" | "promote" | "remove">;
   readonly guard: MemberParts["guard"];
+  readonly receipts: Pick<MemberParts["receipts"], "of">;
   readonly movedPeers: MemberParts["movedPeers"];
   /** What writes, copies or replaces the database. */
   readonly storage: Omit<StorageParts, "applier" | "database" | "logScrub">;
@@ -140,6 +141,7 @@ export class Member {
     const time = assembleTime(this, core, requests);
     const cluster = assembleCluster(this, core, requests);
     this.guard = cluster.guard;
+    this.receipts = cluster.receipts;
     this.movedPeers = cluster.movedPeers;
     this.membership = cluster.membership;
     this.leaderTransfer = cluster.leaderTransfer;
@@ -176,7 +178,7 @@ export class Member {
   static async start(options: MemberOptions, ports: Ports, events: MemberEvents): Promise<Member> {
     const opened = await openMemberData(options, ports, events);
     const core = assembleCore(options, ports, events, opened);
-    if (options.managed !== undefined) await refuseUnusableData(core);
+    if (options.managed !== undefined) await refuseSwappedData(core);
     const member = new Member(core);
     startParts(member, member.#core, member.#parts);
     return member;

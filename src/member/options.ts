@@ -144,6 +144,8 @@ export interface MemberBounds {
   readonly bulkEntryBytes: number;
   /** The smallest piece in which a snapshot is downloaded. */
   readonly snapshotPieceBytes: number;
+  /** The shortest time between two records of receipts. */
+  readonly receiptsIntervalMs: number;
 }
 
 /** For the comparison of stored state (`agreement/stored-evidence.ts`). */

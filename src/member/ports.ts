@@ -52,10 +52,10 @@ export interface PeerHandler {
   /** Called when the peer `by` refuses this member because this member has lost its data. See `hasLived`. */
   lostData?(by: MemberId): void;
   /**
-   * Whether a process of the member `id` whose log ends at `logEnd` runs on the data that the member left behind when it
-   * moved. The transport refuses such a process and tells it why.
+   * Whether a process of the member `id` whose log ends at `logEnd` is refused as an old copy. The transport tells it why.
+   * `isSecondProcess` is true while another process of that member is connected.
    */
-  isOutdatedCopy?(id: MemberId, logEnd: LogEnd): boolean;
+  isOutdatedCopy?(id: MemberId, logEnd: LogEnd, isSecondProcess: boolean): boolean;
   /** Called when a peer refuses this process as an outdated copy. See `isOutdatedCopy`. */
   outdatedCopy?(): void;
   /**
@@ -76,7 +76,6 @@ export interface PeerIdentity {
   readonly peerUrls?: () => readonly string[];
   /** Whether this member has no data yet, apart from the log entries that bootstrap the cluster. */
   readonly isFresh?: () => boolean;
-  /** Only members in managed mode report it. */
   readonly logEnd?: () => LogEnd;
   readonly levels: () => FeatureLevels;
 }

@@ -109,7 +109,7 @@ const RecordShape = Type.Object({
   expected: optional(Type.Array(Type.Object({ name: Type.String(), replaces: optional(Type.String()) }))),
   /** The machines that run a member or have recently run one, oldest first. Absent up to release 0.5.0. */
   addresses: optional(Type.Array(Type.Object({ name: Type.String(), peerUrl: Type.String() }))),
-  /** One for each current member that has moved. Absent up to release 0.6.0. */
+  /** One for each member that has moved below feature level 9. Absent up to release 0.6.0. */
   moves: optional(Type.Array(MoveShape)),
   /** Recent repairs by member name, for the back-off. */
   repairs: Type.Array(Type.Object({ name: Type.String(), count: Type.Integer(), atMs: Type.Number() })),

@@ -16,6 +16,7 @@ import { fenceKind } from "./fence-record";
 import { clockJumpsKind } from "./history/clock-jumps";
 import { comparedFromKind, writerBlockKind } from "./history/writers";
 import { labelKind } from "./label-record";
+import { receiptsKind } from "./receipts-record";
 import { lineageKind, startsKind } from "./lineage";
 import { managedKind } from "./managed-record";
 import {
@@ -81,6 +82,7 @@ export const storedKinds = new Catalog([
   rollbackKind,
   rollbackVersionKind,
   rowFormKind,
+  receiptsKind,
   sessionKeyKind,
   signOutsKind,
   standbyKind,

@@ -32,8 +32,9 @@ export function refusalOf(judge: Party, other: Party, present: boolean): Refusal
   if (hasLostData(judge, other)) return "lost-data";
   // A member that knows this about the other one does not even connect to it.
   if (hasLostData(other, judge)) return "not-ready";
+  // These networks connect only the newest process of each member, so there is never a second one.
   const logEnd = other.identity.logEnd?.();
-  if (logEnd && judge.handler.isOutdatedCopy?.(memberId, logEnd) === true) return "outdated-copy";
+  if (logEnd && judge.handler.isOutdatedCopy?.(memberId, logEnd, false) === true) return "outdated-copy";
   if (commonLevel(levels(), judge.identity.levels()) === undefined) return "incompatible-protocol";
   return undefined;
 }

@@ -3,10 +3,12 @@
  * A link can be disconnected, blocked, slow or lossy. It can also repeat messages, or let them overtake each
  * other. Messages are passed as objects. Their encoding has its own tests.
  */
+import { receiptsLevel } from "../../src/base/feature-level";
 import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { PeerAddress, Peers } from "../../src/member/ports";
 import type { Rng } from "../../src/base/rng";
+import { withoutReceipt } from "../../src/transport/peer/codec";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfStranger } from "./introductions";
 
@@ -255,7 +257,10 @@ export class Links {
     if (nowMs - link.arrivedAtMs > activeGapMs) link.activeSinceMs = nowMs;
     link.arrivedAtMs = nowMs;
     this.#observer.arrives(message);
-    endpoint.handler.receive(message);
+    const knowReceipts = [sender, endpoint].every(
+      ({ identity }) => identity.levels().newest >= receiptsLevel,
+    );
+    endpoint.handler.receive(knowReceipts ? message : withoutReceipt(message));
     this.#observer.arrived(message);
   }
 
@@ -268,7 +273,8 @@ export class Links {
     if (refusal === undefined) return true;
     if (refusal === "removed") this.#turnAway(endpoint, sender.identity.memberId);
     else if (refusal === "unknown-member") tellOfStranger(endpoint, sender);
-    // No member in the simulation loses synced data, so this message is always an error.
+    // A member without data would dial its peers, and be told there. This network has only the messages that Raft sends.
+    else if (refusal === "not-ready") endpoint.handler.lostData?.(sender.identity.memberId);
     else if (refusal === "lost-data") {
       sender.enter(() => sender.handler.lostData?.(endpoint.identity.memberId));
     } else if (refusal === "outdated-copy") sender.enter(() => sender.handler.outdatedCopy?.());

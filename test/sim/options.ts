@@ -249,6 +249,7 @@ function drawPlainOptions(seed: number, seconds: number, overrides: Overrides): 
       bulkEntryBytes: 0,
       compressedRunBytesMin: [150, 32_768][new SeededRng(seed).fork(26_001).below(2)]!,
       snapshotPieceBytes: seed > 200 && seed % 8 === 7 ? 512 : 131_072,
+      receiptsIntervalMs: seed % 2 === 0 ? 1_000 : 10_000,
     },
     // A restore is only cleaned up after the logs were truncated, which must happen within the run.
     checkpointEntries: Math.min(

@@ -808,8 +808,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     patches: [
       {
         file: "src/bootstrap/managed/joining.ts",
-        find: "this.#replaces = answer.id;",
-        replace: "this.#memberId = this.#replaces = answer.id;",
+        find: 'case "replaces":',
+        replace: 'case "replaces": this.#memberId = answer.id;',
       },
       {
         file: "src/member/managed/admission.ts",
@@ -880,19 +880,6 @@ export const plantedBugs: readonly PlantedBug[] = [
         file: "src/member/encryption/encryption.ts",
         find: "if (log.oldestSequence >= sequence)",
         replace: "if (sequence > 0)",
-      },
-    ],
-  },
-  {
-    name: "rollback-ignored",
-    what: "a member takes part although its log lacks what it acknowledged",
-    seed: 72,
-    managed: true,
-    patches: [
-      {
-        file: "src/member/managed/rollback.ts",
-        find: "const { lastIndex } = raft.briefStatus();",
-        replace: "const lastIndex = Infinity;",
       },
     ],
   },

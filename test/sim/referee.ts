@@ -1,5 +1,5 @@
 /**
- * Checks the rules of consensus (R1–R15) from outside. It sees the messages of the members, what their logs
+ * Checks the rules of consensus (R1–R15, R18) from outside. It sees the messages of the members, what their logs
  * report as durable, and their status after each event.
  */
 import type { BriefStatus } from "../../src/consensus/raft";
@@ -69,7 +69,12 @@ export class Referee {
   /** The status of the receiver before it handles a message. */
   #statusBefore: BriefStatus | undefined;
 
-  constructor(truth: Truth, trace: (host: SimulatedHost, what: string) => void) {
+  constructor(
+    truth: Truth,
+    trace: (host: SimulatedHost, what: string) => void,
+    /** Whether the host's disk may be an old copy. */
+    private readonly mayBeOutdated: (host: SimulatedHost) => boolean = () => false,
+  ) {
     this.#truth = truth;
     this.#trace = trace;
   }
@@ -223,6 +228,10 @@ export class Referee {
   /** Checks R7 and R8 when a message is sent. */
   leaves(host: SimulatedHost, message: PeerMessage): void {
     const { durable, durableTerm, durableVote } = this.#standing(host);
+    claim(
+      !("isOutdated" in message) || this.mayBeOutdated(host),
+      () => `R18: ${host.name} votes as outdated although its disk is intact`,
+    );
     switch (message.kind) {
       case "vote":
       case "append":

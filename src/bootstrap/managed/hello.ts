@@ -24,7 +24,7 @@ export interface ProcessFacts {
   readonly cluster: Hello["cluster"];
 }
 
-export function helloOf(facts: ProcessFacts, { name, isRenamed, peerUrls, size }: NodeOptions): Hello {
+export function helloOf(facts: ProcessFacts, { name, peerUrls, size }: NodeOptions): Hello {
   const { note, memberId, restoreSource, restoredData, cluster } = facts;
   // A founder belongs to its cluster even before it has created its log.
   const volume = note.founded === undefined ? facts.volumeState : "used";
@@ -32,7 +32,6 @@ export function helloOf(facts: ProcessFacts, { name, isRenamed, peerUrls, size }
     incarnation: facts.incarnation,
     volumeId: note.volumeId,
     name,
-    ...(isRenamed === true && { isRenamed }),
     peerUrls: [...peerUrls],
     size,
     volume,
@@ -47,21 +46,15 @@ export function helloOf(facts: ProcessFacts, { name, isRenamed, peerUrls, size }
   return { ...hello, isStarting };
 }
 
-function waitingFields(
-  facts: ProcessFacts,
-): Pick<Hello, "isForeign" | "idleLog" | "isForcing" | "isRolledBack" | "isDuplicate"> {
+function waitingFields(facts: ProcessFacts): Pick<Hello, "isForeign" | "idleLog" | "isForcing"> {
   const { waiting, idleLog } = facts;
   const hasRestoreConflict = facts.restoredData !== undefined && waiting?.reason === "other-cluster";
   const isForeign = facts.hasRivals || hasRestoreConflict;
   const isForcing = facts.hasBegunForceCheck && waiting?.reason === "busy";
-  const isRolledBack = facts.trouble?.cause === "rolled-back";
-  const isDuplicate = waiting?.reason === "duplicate";
   return {
     ...(isForeign && { isForeign }),
     ...(idleLog && { idleLog }),
     ...(isForcing && { isForcing }),
-    ...(isRolledBack && { isRolledBack }),
-    ...(isDuplicate && { isDuplicate }),
   };
 }
 
@@ -79,8 +72,6 @@ function storedFields(note: VolumeNote): Pick<Hello, "promise" | "founded" | "re
 export function clusterReportOf(member: Member, forkId: string, about: string | undefined): Hello["cluster"] {
   const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
   const { voters } = member.state.cluster.configuration();
-  const acknowledged =
-    about === undefined || idOf(about) === member.id ? undefined : member.managed.acknowledgedBy(idOf(about));
   return {
     id: hexId(member.clusterId),
     isLeader: member.view.isLeader,
@@ -91,6 +82,5 @@ export function clusterReportOf(member: Member, forkId: string, about: string | 
     logEnd: { index, term },
     forkId,
     isRemoved: about !== undefined && member.state.cluster.isRemoved(idOf(about)),
-    ...(acknowledged && { acknowledged }),
   };
 }

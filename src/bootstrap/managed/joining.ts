@@ -8,6 +8,7 @@ import { freeSpace } from "../../member/managed/repair-space";
 import { writeJoinPlan, type JoinPlan } from "../../member/membership/join-plan";
 import type { Fork } from "../../state/managed-record";
 import { createLog } from "../../storage/wal/open-log";
+import { oldMachineObstacle } from "./copies";
 import type { NodeIo, NodeOptions } from "./io";
 import {
   chooseCluster,
@@ -37,10 +38,19 @@ export function memberNote(
   };
 }
 
+/** Why a volume asks to join. */
+export interface JoinCause {
+  readonly reason: string;
+  readonly hasDiverged: boolean;
+  /** True if the data is intact, but the cluster has continued without it. */
+  readonly isOutdated: boolean;
+}
+
 export class Joining {
   /** Never stored, and dropped once a log may exist: a log that was lost must not come back empty under its id. */
   #memberId: string | undefined;
-  #replaces: string | undefined;
+  /** The member that has this volume's name or address, as the leader last reported it. */
+  #replaces: { readonly id: string; readonly peerUrl: string | undefined } | undefined;
 
   constructor(
     private readonly options: NodeOptions,
@@ -50,13 +60,16 @@ export class Joining {
   ) {}
 
   /** Asks once. At least one peer of `survey` must run a member. Resolves with undefined if there is no need to wait. */
-  async advance(survey: PeerSurvey, reason: string, hasDiverged: boolean): Promise<Waiting | undefined> {
+  async advance(survey: PeerSurvey, cause: JoinCause): Promise<Waiting | undefined> {
+    const { reason, hasDiverged, isOutdated } = cause;
     const { options, io, volume } = this;
     const clusterId = volume.note.member?.clusterId;
     const peers = chooseCluster({ options, incarnation: this.incarnation, clusterId, survey });
     if ("reason" in peers) return peers;
     const { url, voterUrls } = peers.find(({ isLeader }) => isLeader) ?? peers[io.rng.below(peers.length)]!;
     if (volume.isEmpty()) await volume.store({ ...volume.note, seen: { peers: options.peers, voterUrls } });
+    const obstacle = isOutdated ? await this.#oldMachineObstacle(peers) : undefined;
+    if (obstacle !== undefined) return obstacle;
     const memberId = (this.#memberId ??= hexId(io.rng.bits64()));
     const request = this.#requestFor(memberId, reason, hasDiverged);
     const answer = await ask(io, url, { kind: "join", request }, JoinAnswerShape, joinTimeoutMs).catch(
@@ -70,7 +83,7 @@ export class Joining {
         return waiting;
       }
       case "replaces":
-        this.#replaces = answer.id;
+        this.#replaces = answer.id === undefined ? undefined : { id: answer.id, peerUrl: answer.peerUrl };
         return undefined;
       case "id-used":
         this.#memberId = undefined;
@@ -90,6 +103,21 @@ export class Joining {
     }
   }
 
+  async #oldMachineObstacle(peers: readonly { readonly url: string }[]): Promise<Waiting | undefined> {
+    const peerUrl = this.#replaces?.peerUrl;
+    if (peerUrl === undefined) return undefined;
+    const self = { name: this.options.name, incarnation: this.incarnation };
+    const obstacle = await oldMachineObstacle(
+      self,
+      peerUrl,
+      peers.map(({ url }) => url),
+      this.io,
+    );
+    // The member may get another address or be removed, so the next attempt asks the leader again.
+    if (obstacle !== undefined) this.#replaces = undefined;
+    return obstacle;
+  }
+
   #requestFor(memberId: string, reason: string, hasDiverged: boolean): JoinRequest {
     const { options, io, volume } = this;
     const clusterId = volume.note.member?.clusterId;
@@ -105,7 +133,7 @@ export class Joining {
       }),
       ...(hasDiverged && { diverged: retains === undefined ? {} : { retains: printable(retains) } }),
       ...(clusterId !== undefined && { clusterId }),
-      ...(this.#replaces !== undefined && { replaces: this.#replaces }),
+      ...(this.#replaces !== undefined && { replaces: this.#replaces.id }),
     };
   }
 
@@ -113,7 +141,7 @@ export class Joining {
   #oldDataFacts(clusterFork: Fork | undefined, hasDiverged: boolean): OldDataFacts {
     const { volume } = this;
     const relation = compareForks(volume.note, clusterFork);
-    const reliability = forkReliability(volume.note, this.#replaces);
+    const reliability = forkReliability(volume.note, this.#replaces?.id);
     return {
       hasDiverged,
       relation,

@@ -2,7 +2,6 @@
 import { createHash } from "node:crypto";
 import { type Static, Type } from "@sinclair/typebox";
 import {
-  AcknowledgedShape,
   clusterSizeMax,
   JoinRequestShape,
   NameShape,
@@ -32,7 +31,7 @@ export const PromiseShape = Type.Object({ formation: FormationShape, isWithdrawn
 export const RequestShape = Type.Union([
   Type.Object({
     kind: Type.Literal("hello"),
-    /** The sender's id, if it wants to know what the cluster remembers of it. */
+    /** The sender's id, if it wants to know whether it was removed. */
     memberId: Type.Optional(HexId),
   }),
   /** A member tells the machine at the peer URL of an unreachable or former member that the cluster exists. */
@@ -59,8 +58,6 @@ export const HelloShape = Type.Object({
   incarnation: HexId,
   volumeId: VolumeId,
   name: NameShape,
-  /** See `NodeOptions.isRenamed`. */
-  isRenamed: Type.Optional(Type.Boolean()),
   peerUrls: PeerUrlsShape,
   size: Type.Integer(),
   restoreSource: Type.Optional(RestoreSource),
@@ -74,10 +71,6 @@ export const HelloShape = Type.Object({
   memberId: Type.Optional(HexId),
   /** True while it is about to run the member on its volume. */
   isStarting: Type.Optional(Type.Boolean()),
-  /** True if its data lacks entries that the member has acknowledged. Absent up to release 0.6.0. */
-  isRolledBack: Type.Optional(Type.Boolean()),
-  /** True while it waits because another process has its member or its name. Absent up to release 0.6.0. */
-  isDuplicate: Type.Optional(Type.Boolean()),
   /** The fingerprint of its data, while that is an offline restore that waits to form a cluster. */
   restoredData: Type.Optional(Type.String({ maxLength: 256 })),
   /** True while it waits because its peers have the data of another cluster or history. */
@@ -99,9 +92,8 @@ export const HelloShape = Type.Object({
       logEnd: Type.Optional(LogEndShape),
       /** The id of the latest forced recovery that its data descends from, or "". */
       forkId: Type.String({ default: "" }),
-      /** These two concern the `memberId` of the request. */
+      /** This concerns the `memberId` of the request. */
       isRemoved: Type.Boolean(),
-      acknowledged: Type.Optional(AcknowledgedShape),
     }),
   ),
 });

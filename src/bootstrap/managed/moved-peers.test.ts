@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { noMember } from "../../base/ids";
-import type { PeerAddress } from "../../member/ports";
+import type { LogEnd, PeerAddress } from "../../member/ports";
 import type { Hello } from "./messages";
 import { followMovedPeers } from "./moved-peers";
 import { running, surveyOf, urlOf } from "./test-support";
@@ -9,6 +9,7 @@ const acknowledged = { index: 20, term: 2 };
 
 /** Member a of a cluster with the members a and b. Member b has moved before, and is registered at the host "b". */
 class Observer {
+  receipt: LogEnd | undefined;
   readonly registered: string[] = [];
   readonly followed = new Map<bigint, PeerAddress>();
 
@@ -20,6 +21,7 @@ class Observer {
       state: { cluster: { members: () => members } },
       view: { leader: hasLeader ? 0xan : noMember },
       managed: { isLeaderless: !hasLeader, record: { moves: [{ memberId: "b", acknowledged }] } },
+      receipts: { of: () => this.receipt },
       movedPeers: {
         add: (address: PeerAddress) => this.followed.set(address.id, address),
         remove: (id: bigint) => this.followed.delete(id),
@@ -45,6 +47,13 @@ test("a peer at a new address is followed without a leader, and registered with 
   expect([observer.followed.get(0xbn)?.peerUrls, observer.registered]).toEqual([[urlOf("new")], []]);
   observer.sees([at("new")], { hasLeader: true });
   expect(observer.registered).toEqual([urlOf("new")]);
+});
+
+test("a process that lacks its receipt is not followed", () => {
+  const observer = new Observer();
+  observer.receipt = { index: 30, term: 2 };
+  observer.sees([at("old", { index: 29, term: 2 })], { hasLeader: false });
+  expect(observer.followed.size).toBe(0);
 });
 
 test("the data that a move has left behind is not followed", () => {

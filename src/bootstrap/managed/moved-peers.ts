@@ -1,6 +1,7 @@
 /** Reconnects members that have all changed their addresses. None can register its own then, because that takes a leader. */
 import { hexId, type MemberId, noMember } from "../../base/ids";
 import { predatesMove } from "../../member/managed/moves";
+import { endsBefore } from "../../member/membership/receipts";
 import type { MemberWith } from "../../member/member";
 import type { PeerAddress } from "../../member/ports";
 import type { Hello } from "./messages";
@@ -36,11 +37,13 @@ export function followMovedPeers(
   }
 }
 
-/** Whether a process runs member `id` of this cluster. A process whose data predates the member's last move does not count. */
+/** Whether a process runs member `id` of this cluster. An old copy does not count, or its address would be registered. */
 function runsMember({ memberId, cluster }: Hello, id: MemberId, self: Self, forkId: string): boolean {
   if (memberId !== hexId(id) || cluster?.id !== hexId(self.clusterId) || cluster.forkId !== forkId)
     return false;
-  return cluster.logEnd === undefined || !predatesMove(self.managed.record, id, cluster.logEnd);
+  const { logEnd } = cluster;
+  if (logEnd === undefined) return true;
+  return !endsBefore(logEnd, self.receipts.of(id)) && !predatesMove(self.managed.record, id, logEnd);
 }
 
 /** The peer does not do this itself, because a member that is dialed takes its registered URLs to be right. */

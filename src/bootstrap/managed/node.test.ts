@@ -5,7 +5,6 @@ import { SimulatedDisk } from "../../../test/sim/disk";
 import { hexId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
 import { RemovedMemberError } from "../../member/data-directory";
-import { RolledBackError } from "../../member/managed/rollback";
 import { encodeJson } from "../../member/requests/peer-json";
 import { readLogIdentity } from "../../storage/wal/identity";
 import { createLog, openLog } from "../../storage/wal/open-log";
@@ -171,32 +170,28 @@ test("a copy of a member's volume does not start under another name", () => {
   expect(copy.node.waiting!.message).toContain("was copied from b");
 });
 
-test.each([
-  ["starts if the original is rolled back", new RolledBackError("outdated"), undefined],
-  ["keeps waiting if the original is damaged", new Error("damaged"), "duplicate"],
-] as const)("a copy that has yielded %s", (_, error, reason) => {
+test("a copy that has yielded keeps waiting if the original is damaged", () => {
   const site = new Site();
   const peers = ["a", "b", "c"].map((name) => site.start(name));
   site.expectOneCluster(peers);
   const copy = site.start("d", { name: "b", isRenamed: true, disk: peers[1]!.disk.clone(site.rng) });
   site.clock.run(5_000);
   expect(copy.node.waiting?.reason).toBe("duplicate");
-  void peers[1]!.node.failed(error, true);
+  void peers[1]!.node.failed(new Error("damaged"), true);
   site.clock.run(5_000);
-  expect(copy.node.waiting?.reason).toBe(reason);
+  expect(copy.node.waiting?.reason).toBe("duplicate");
 });
 
-const [older, newer] = [0, 100].map((index) => ({ index, term: 1 }));
-
 test.each([
-  ["a start", "runs with a newer log", newer, true],
-  ["a start", "runs with an older log", older, false],
-  ["a forced recovery", "runs with a newer log", newer, true],
-  ["a forced recovery", "runs with an older log", older, false],
-  ["a repair", "runs with a newer log", newer, true],
-  ["a repair", "runs with an older log", older, false],
-  ["a repair", "is only starting", undefined, false],
-])("%s while another copy of the member %s", (purpose, _, logEnd, isRefused) => {
+  ["a start", "runs at the stored address", "b", true, true],
+  ["a start", "starts at the stored address", "b", false, true],
+  ["a forced recovery", "runs at the stored address", "b", true, true],
+  ["a repair", "runs at the stored address", "b", true, true],
+  // The machine that a member has left must not keep the member from restarting.
+  ["a start", "runs at another address", "c", true, false],
+  ["a forced recovery", "runs at another address", "c", true, false],
+  ["a repair", "runs at another address", "c", true, false],
+])("%s while another copy of the member %s", (purpose, _, host, isRunning, isRefused) => {
   const site = new Site();
   const peers = ["a", "b", "c"].map((name) => site.start(name));
   site.expectOneCluster(peers);
@@ -207,15 +202,16 @@ test.each([
     incarnation: "1",
     volumeId: "1".repeat(32),
     name: "b",
-    peerUrls: [urlOf("b")],
+    peerUrls: [urlOf(host)],
     size: 3,
     volume: "used",
     memberId: hexId(identity.memberId),
-    ...(logEnd
-      ? { cluster: { id, isLeader: false, voterUrls: [], isRemoved: false, forkId: "", logEnd } }
+    ...(isRunning
+      ? { cluster: { id, isLeader: false, voterUrls: [], isRemoved: false, forkId: "" } }
       : { isStarting: true }),
   };
-  site.answerers.set(urlOf("b"), async () => encodeJson(hello));
+  site.answerers.delete(urlOf("b"));
+  site.answerers.set(urlOf(host), async () => encodeJson(hello));
   const forceNewCluster = purpose === "a forced recovery";
   const { node } = site.start("d", {
     name: "b",

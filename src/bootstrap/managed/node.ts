@@ -18,7 +18,6 @@ import {
   type Waiting,
 } from "../../member/managed/protocol";
 import { NameTakenError } from "../../member/managed/name-check";
-import { RolledBackError } from "../../member/managed/rollback";
 import { removeJoinPlan } from "../../member/membership/join-plan";
 import type { Member, MemberOptions } from "../../member/member";
 import { decodeJson, encodeJson } from "../../member/requests/peer-json";
@@ -29,7 +28,7 @@ import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
 import { silenceMs, StrangerCheck, tiesOfData, tiesOfEmpty } from "./belonging";
 import { callBack, isReachedAt } from "./call-back";
-import { copyRefusal, findOriginal, hasOutdatedData, type OwnData } from "./copies";
+import { copyRefusal } from "./copies";
 import { forceDelay, forceRefusal } from "./forcing";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming, restoreFailure } from "./forming";
@@ -41,13 +40,13 @@ import { asRestored, fingerprintOf, foundRestored, restoredDataOf } from "./rest
 import {
   hasPeerForRepair,
   isRestoringFounder,
-  judgeMembership,
   managedOptionsOf,
   mayHaveLogElsewhere,
   noClusterFound,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
+  wasRemoved,
 } from "./start-rules";
 import { Supervision } from "./supervision";
 import { removed } from "./supervision-rules";
@@ -83,12 +82,8 @@ export class ManagedNode {
   #trouble: Trouble | undefined;
   /** Set while the data is damaged but can still vote: when a leader was last seen. */
   #sawLeaderAtMs: number | undefined;
-  /** Why the member must not start. It is not checked again, because a peer's restart would hide the cause. See `#originalUrl` for the exception. */
+  /** Why the member must not start. It is not checked again, because a peer's restart would hide the cause. */
   #refusal: Waiting | undefined;
-  /** The peer URL of the process that took precedence. The refusal ends if its data turns out to be outdated. */
-  #originalUrl: string | undefined;
-  /** The end of the volume's log, for comparisons with other copies. It is read at most once until the log can change. */
-  #comparedLog: { readonly end: LogEnd | undefined } | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
@@ -179,7 +174,7 @@ export class ManagedNode {
    */
   async prepare(): Promise<ManagedStart | undefined> {
     const { clock, rng } = this.#io;
-    this.#member = this.#comparedLog = undefined;
+    this.#member = undefined;
     while (!this.#isClosed) {
       const outcome = await this.#attempt().catch((error: unknown) => this.#diskProblem(error));
       if (this.#isClosed) break;
@@ -206,8 +201,6 @@ export class ManagedNode {
    */
   async failed(error: unknown, isDamage: boolean): Promise<boolean> {
     if (error instanceof RemovedMemberError) await this.#retire(removed);
-    else if (error instanceof RolledBackError)
-      await this.#retire({ cause: "rolled-back", reason: error.message });
     else if (error instanceof NameTakenError) this.#refusal = { reason: "duplicate", message: error.message };
     else if (isDamage) await this.#retire({ cause: "damaged", reason: messageOf(error) });
     else return false;
@@ -289,7 +282,6 @@ export class ManagedNode {
   /** Takes one step. Resolves with undefined if the next one can follow at once. */
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
-    if (await this.#isOriginalOutdated()) this.#refusal = this.#originalUrl = undefined;
     if (this.#refusal !== undefined) return this.#refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
@@ -301,25 +293,9 @@ export class ManagedNode {
     return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
   }
 
-  /** A process reports its log only once its member runs, so one that took precedence may later turn out to be outdated. */
-  async #isOriginalOutdated(): Promise<boolean> {
-    if (this.#originalUrl === undefined) return false;
-    const { answers } = await this.#contacts.survey(surveyTimeoutMs, undefined, [this.#originalUrl]);
-    const original = answers.get(this.#originalUrl);
-    return original !== undefined && hasOutdatedData(original, this.#ownData);
-  }
-
-  get #ownData(): OwnData {
-    const logEnd = () => (this.#comparedLog ??= { end: this.#readIdleLog()?.end }).end;
-    return { note: this.#volume.note, logEnd };
-  }
-
-  /** If one of `others` takes precedence, returns the refusal, and keeps it for later attempts. */
-  #refuseIfCopy(others: readonly Hello[]): Waiting | undefined {
-    const original = findOriginal(others, this.#ownData, this.#options);
-    this.#originalUrl = original?.peerUrls[0];
-    this.#refusal = original && copyRefusal(original);
-    return this.#refusal;
+  /** If the original of this data is found, returns the refusal, and keeps it for later attempts. */
+  #refuseIfCopy(found: PeerSurvey): Waiting | undefined {
+    return (this.#refusal = copyRefusal(this.#volume.note, this.#incarnation, found));
   }
 
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
@@ -401,7 +377,7 @@ export class ManagedNode {
     const isKnown =
       member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
     this.#memberId = identity.memberId;
-    this.#sawLeaderAtMs = this.#contacts.members = this.#comparedLog = undefined;
+    this.#sawLeaderAtMs = this.#contacts.members = undefined;
     this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
     this.#rivals = isKnown && rivals?.peers === this.#options.peers ? rivals.names : undefined;
     if (isKnown) return;
@@ -413,7 +389,7 @@ export class ManagedNode {
     await this.#storeIfPossible(note);
   }
 
-  /** Asks the peers what they remember of this member, before it can vote. It starts without their answers too. */
+  /** Asks the peers whether this member runs elsewhere or was removed. It starts without their answers too. */
   async #checkBeforeStart(identity: LogIdentity | undefined): Promise<ManagedStart | Waiting | undefined> {
     const { name, forceNewCluster } = this.#options;
     const { rivals: _rivals, ...note } = this.#volume.note;
@@ -429,16 +405,15 @@ export class ManagedNode {
       return { ...start, managed: { ...start.managed, fork: forced } };
     }
     const memberId = hexId(identity.memberId);
-    const found = await this.#contacts.surveyCluster(this.#startCheckTimeoutMs(), clusterId, memberId);
-    const hellos = this.#othersIn(found).filter((other) => !hasOutdatedData(other, this.#ownData));
+    const found = await this.#contacts.survey(this.#startCheckTimeoutMs(), memberId);
+    const hellos = this.#othersIn(found);
     const obstacle =
-      this.#refuseIfCopy(hellos) ??
+      this.#refuseIfCopy(found) ??
       (await this.#strangerObstacle(found)) ??
       (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
-    const verdict = judgeMembership(hellos, { clusterId, memberId }, note);
-    if (verdict.kind === "removed") {
+    if (wasRemoved(hellos, { clusterId, memberId }, note)) {
       await this.#retire(removed);
       return undefined;
     }
@@ -448,7 +423,7 @@ export class ManagedNode {
       member: memberNote(identity, { ...this.#options, name: note.member?.name ?? name }),
       ...(forceNewCluster !== true && this.#wasForced() && { mayForceAgain: true }),
     });
-    return { ...start, managed: { ...start.managed, acknowledged: verdict.acknowledged } };
+    return start;
   }
 
   /** A suspected copy uses a longer timeout, so that it does not mistake a slow cluster for a renumbered one. */
@@ -481,7 +456,7 @@ export class ManagedNode {
     const waitedMs = clock.monotonicMs() - sinceMs;
     const found = await this.#contacts.survey(surveyTimeoutMs);
     const others = this.#othersIn(found);
-    this.#refusal = this.#refuseIfCopy(others) ?? forceRefusal(clusterId, end, found, name);
+    this.#refusal = this.#refuseIfCopy(found) ?? forceRefusal(clusterId, end, found, name);
     const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
     const {
@@ -503,14 +478,10 @@ export class ManagedNode {
   /** Looks for a cluster to join, or for empty peers with which to form one. */
   async #find(reason: string): Promise<Waiting | undefined> {
     const isEmpty = this.#volumeState === "empty";
-    const { member } = this.#volume.note;
-    const found = await (member === undefined
-      ? this.#contacts.survey(surveyTimeoutMs)
-      : this.#contacts.surveyCluster(surveyTimeoutMs, member.clusterId, member.memberId));
+    const found = await this.#contacts.survey(surveyTimeoutMs, this.#volume.note.member?.memberId);
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
     // Peers may not have responded in time at startup, and a repaired copy would replace its original during an outage.
-    // Only a running member counts, so that two damaged copies do not block each other's repair.
-    const refusal = this.#refuseIfCopy(this.#othersIn(found).filter(({ cluster }) => cluster !== undefined));
+    const refusal = this.#refuseIfCopy(found);
     if (refusal !== undefined) return refusal;
     if (this.#shouldReturnToVote(found)) {
       this.#trouble = this.#sawLeaderAtMs = undefined;
@@ -522,8 +493,12 @@ export class ManagedNode {
     }
     const stranger = await this.#strangerObstacle(found);
     if (stranger !== undefined) return stranger;
-    const hasDiverged = [this.#trouble, this.#volume.note.retired].some((one) => one?.cause === "diverged");
-    const waiting = await this.#joining.advance(found, reason, hasDiverged);
+    const causes = new Set([this.#trouble?.cause, this.#volume.note.retired?.cause]);
+    const waiting = await this.#joining.advance(found, {
+      reason,
+      hasDiverged: causes.has("diverged"),
+      isOutdated: causes.has("rolled-back") || causes.has("removed"),
+    });
     return waiting && waitingToJoin(reason, waiting);
   }
 

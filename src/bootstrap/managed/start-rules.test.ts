@@ -5,13 +5,12 @@ import type { Hello } from "./messages";
 import {
   hasPeerForRepair,
   isRestoringFounder,
-  judgeMembership,
   mayHaveLogElsewhere,
-  type MembershipVerdict,
   noClusterFound,
   stepWithoutLog,
   stepWithUnusableData,
   waitingToJoin,
+  wasRemoved,
 } from "./start-rules";
 import { emptyNote, formationOf, options, peer, running, surveyOf, usedNote } from "./test-support";
 import type { VolumeNote } from "./volume";
@@ -79,24 +78,16 @@ test.each<[string, TroubleCause, string | undefined, string]>([
   expect(waitingToJoin("why", waiting).message).toStartWith(start);
 });
 
-const acknowledged = { index: 7 };
-const starts: MembershipVerdict = { kind: "start", acknowledged: undefined };
 const forced = running("c", { forkId: "f", isRemoved: true });
 
-test.each<[string, Hello[], MembershipVerdict]>([
-  ["no answer is needed", [], starts],
-  ["a claim overrides a follower", [running("b"), forced], { kind: "removed" }],
-  ["the leader overrides a claim", [running("b", { isLeader: true }), forced], starts],
-  [
-    "a leader with this member's id does not",
-    [running("a", { isLeader: true }), forced],
-    { kind: "removed" },
-  ],
-  ["a rejected fork is ignored", [running("c", { forkId: "rejected", isRemoved: true })], starts],
-  ["another cluster is ignored", [running("c", { id: "other", isRemoved: true, acknowledged })], starts],
-  ["an acknowledgement is checked", [running("b", { acknowledged })], { kind: "start", acknowledged }],
-  ["an acknowledgement from another fork is ignored", [running("b", { forkId: "f", acknowledged })], starts],
-])("membership: %s", (_, others, verdict) => {
+test.each<[string, Hello[], boolean]>([
+  ["no answer is needed", [], false],
+  ["a claim overrides a follower", [running("b"), forced], true],
+  ["the leader overrides a claim", [running("b", { isLeader: true }), forced], false],
+  ["a leader with this member's id does not", [running("a", { isLeader: true }), forced], true],
+  ["a rejected fork is ignored", [running("c", { forkId: "rejected", isRemoved: true })], false],
+  ["another cluster is ignored", [running("c", { id: "other", isRemoved: true })], false],
+])("removal: %s", (_, others, expected) => {
   const note = { ...usedNote, rejectedForkId: "rejected" };
-  expect(judgeMembership(others, { clusterId: "ours", memberId: "a" }, note)).toEqual(verdict);
+  expect(wasRemoved(others, { clusterId: "ours", memberId: "a" }, note)).toBe(expected);
 });

@@ -5,21 +5,15 @@
  * - A volume without a Raft log is handled by {@link stepWithoutLog}.
  * - A volume whose member is damaged, diverged, rolled back or removed is handled by {@link stepWithUnusableData}.
  * - Any other volume starts its member, unless one of these checks fails, in this order: `copies.ts`, `belonging.ts`,
- *   `foreign-peers.ts`, {@link judgeMembership}. In a forced recovery, `forcing.ts` replaces the last three checks.
+ *   `foreign-peers.ts`, {@link wasRemoved}. In a forced recovery, `forcing.ts` replaces the last three checks.
  */
 import { membersIdle } from "../../member/managed/lost-quorum";
-import type { Acknowledged, Trouble, Waiting } from "../../member/managed/protocol";
+import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberOptions } from "../../member/member";
 import type { NodeOptions } from "./io";
 import type { Formation, Hello } from "./messages";
 import { restoredDataOf } from "./restored-data";
-import {
-  acknowledgementsOf,
-  credibleClaim,
-  type MemberHistory,
-  removalClaims,
-  reportsOfSameHistory,
-} from "./supervision-rules";
+import { credibleClaim, type MemberHistory, removalClaims, reportsOfSameHistory } from "./supervision-rules";
 import { incompleteness, type PeerSurvey } from "./survey";
 import type { VolumeNote } from "./volume";
 
@@ -124,17 +118,12 @@ export function waitingToJoin(reason: string, waiting: Waiting): Waiting {
   return { ...waiting, message: `this member must join the cluster (${reason}): ${waiting.message}` };
 }
 
-export type MembershipVerdict =
-  | { readonly kind: "removed" }
-  /** At startup, the member checks that its log contains the `acknowledged` entry, to detect a disk rollback. */
-  | { readonly kind: "start"; readonly acknowledged: Acknowledged | undefined };
-
 /** Decides whether the member was removed while it was down. If no peer answers, it starts. */
-export function judgeMembership(
+export function wasRemoved(
   others: readonly Hello[],
   ids: Omit<MemberHistory, "forkId">,
   note: VolumeNote,
-): MembershipVerdict {
+): boolean {
   const own: MemberHistory = { ...ids, forkId: note.fork?.id ?? "" };
   // Trust the leader of this member's fork over other peers: after a forced recovery, a peer reports all other members as
   // removed.
@@ -142,8 +131,7 @@ export function judgeMembership(
     ({ isLeader, isRemoved }) => isLeader && !isRemoved,
   );
   const claim = credibleClaim(removalClaims(others, own.clusterId), note);
-  if (claim !== undefined && !isConfirmed) return { kind: "removed" };
-  return { kind: "start", acknowledged: acknowledgementsOf(others, own)[0] };
+  return claim !== undefined && !isConfirmed;
 }
 
 /** Builds the member's managed-mode options from the flags and `managed.json`. */

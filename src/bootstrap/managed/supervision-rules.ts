@@ -6,7 +6,7 @@
  */
 import { hexId, type MemberId } from "../../base/ids";
 import { isLoopbackUrl } from "../../base/net/loopback";
-import type { Acknowledged, IdlePeer, ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
+import type { IdlePeer, ListedPeer, Trouble, Waiting } from "../../member/managed/protocol";
 import type { ManagedRecord } from "../../state/managed-record";
 import type { Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
@@ -87,11 +87,6 @@ export function reportsOfSameHistory(
       ? [cluster]
       : [],
   );
-}
-
-/** The entries that the member has acknowledged according to its peers. If its log lacks one, its disk was rolled back. */
-export function acknowledgementsOf(hellos: Iterable<Hello>, own: MemberHistory): Acknowledged[] {
-  return reportsOfSameHistory(hellos, own).flatMap(({ acknowledged }) => acknowledged ?? []);
 }
 
 interface RegisteredMember {

@@ -10,7 +10,6 @@ import type { NodeIo, NodeOptions } from "./io";
 import { followMovedPeers } from "./moved-peers";
 import { noticesOf } from "./notices";
 import {
-  acknowledgementsOf,
   conversionOf,
   credibleClaim,
   findOtherCluster,
@@ -171,7 +170,7 @@ export class Supervision {
     );
   }
 
-  /** A member that was removed or rolled back may have no connection over which it could learn that. */
+  /** A member that was removed may have no connection over which it could learn that. */
   async #lookForCluster(found: PeerSurvey): Promise<void> {
     const { member } = this;
     const { managed } = member;
@@ -180,8 +179,6 @@ export class Supervision {
     if (!this.#isOver) await this.#checkRemoval(removalClaims(hellos, clusterId));
     // The supervision may have ended during that check.
     if (!this.#isOver) {
-      const own = { clusterId, memberId: hexId(member.id), forkId: this.#forkId };
-      for (const acknowledged of acknowledgementsOf(hellos, own)) managed.verify(acknowledged);
       for (const hello of hellos)
         if (hello.removed?.clusterId === clusterId) managed.peerWasRemoved(idOf(hello.removed.memberId));
     }

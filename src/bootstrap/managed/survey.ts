@@ -125,15 +125,6 @@ export class Contacts {
     const discovery = this.io.discover(seen?.voterUrls);
     return { ...(await survey(this.io, timeoutMs, discovery, urls, memberId)), announcers };
   }
-
-  /** Like `survey`, but also queries the voters' current peer URLs, in case this member now runs on another machine. */
-  async surveyCluster(timeoutMs: number, clusterId: string, memberId: string): Promise<PeerSurvey> {
-    const found = await this.survey(timeoutMs, memberId);
-    const unasked = [...found.answers.values()]
-      .flatMap(({ cluster }) => (cluster?.id === clusterId ? cluster.voterUrls : []))
-      .filter((url) => !found.answers.has(url) && !found.failures.has(url));
-    return unasked.length === 0 ? found : this.survey(timeoutMs, memberId, unasked);
-  }
 }
 
 async function survey(

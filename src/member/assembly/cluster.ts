@@ -9,6 +9,7 @@ import { LeaderTransfer } from "../membership/leader-transfer";
 import { Membership } from "../membership/membership";
 import { PeerDirectory } from "../membership/peer-directory";
 import { QuorumGuard } from "../membership/quorum-guard";
+import { receiptsIntervalMs, RecordedReceipts } from "../membership/receipts";
 import type { PeerAddress } from "../ports";
 import type { Core, HostOf } from "./core";
 import type { RequestParts } from "./requests";
@@ -19,6 +20,7 @@ export interface ClusterParts {
   readonly movedPeers: { add(address: PeerAddress): void; remove(id: MemberId): void; list(): PeerAddress[] };
   readonly leaderTransfer: LeaderTransfer;
   readonly featureLevel: FeatureLevel;
+  readonly receipts: RecordedReceipts;
   readonly guard: QuorumGuard;
   readonly membership: Membership;
   /** Called when the term or the leader may have changed. */
@@ -45,6 +47,8 @@ export function assembleCluster(
     report: (message, fields) => report("info", message, fields),
     propose: requests.proposeQuietly,
   });
+  const intervalMs = options.bounds?.receiptsIntervalMs ?? receiptsIntervalMs;
+  const receipts = new RecordedReceipts({ ...core, ...requests, intervalMs });
   const guard = new QuorumGuard({ ...core, member, calls: requests.calls });
   const membership = new Membership({
     ...core,
@@ -94,6 +98,7 @@ export function assembleCluster(
     },
     leaderTransfer,
     featureLevel,
+    receipts,
     guard,
     membership,
     leaderChanged,

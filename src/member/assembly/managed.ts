@@ -1,7 +1,6 @@
 /** Assembles managed mode. Outside it, the part only answers calls. */
 import { ManagedCluster } from "../managed/managed-cluster";
 import { nameConflict } from "../managed/name-check";
-import { lossOf, RolledBackError } from "../managed/rollback";
 import type { ClusterParts } from "./cluster";
 import type { Core, HostOf } from "./core";
 import type { RequestParts } from "./requests";
@@ -14,18 +13,11 @@ export function assembleManaged(
   return new ManagedCluster({ ...core, ...parts, member, managed: core.options.managed });
 }
 
-/**
- * Closes the data and throws if it is another member's, or if the log lacks what the leader remembers. Such a member
- * must not vote even once.
- */
-export async function refuseUnusableData({ self, options, raft, opened, state, fence }: Core): Promise<void> {
-  // A fenced member does not vote either, and its repair must keep its data.
-  const acknowledged = fence.reason === undefined ? options.managed?.acknowledged : undefined;
-  const loss = acknowledged && lossOf(raft, acknowledged);
+/** Closes the data and throws if it is another member's. */
+export async function refuseSwappedData({ self, options, opened, state }: Core): Promise<void> {
   // A forced member has removed the others, but may not have applied that yet.
-  const conflict =
+  const error =
     options.forceNewCluster === true ? undefined : nameConflict(self, options, state.cluster.members());
-  const error = conflict ?? (loss === undefined ? undefined : new RolledBackError(loss));
   if (error === undefined) return;
   await opened.log.close();
   state.close();

@@ -1,4 +1,5 @@
 /** Starts and stops the assembled parts, and says which of them handles each message, event and timer. */
+import { LostEntriesError } from "../../consensus/lost-entries";
 import type { WatchHub } from "../../watch/hub";
 import { connect, type ConnectedMember } from "../connect";
 import { reserveStartSpace } from "../data-directory";
@@ -54,6 +55,7 @@ function loopHostOf(core: Core, parts: MemberParts): LoopHost {
     },
     applied(index) {
       history.applied();
+      parts.receipts.applied();
       for (const request of history.takeHeld()) receive(core, parts, request);
       hub.flush();
       reads.applied(index);
@@ -79,16 +81,16 @@ function loopHostOf(core: Core, parts: MemberParts): LoopHost {
   };
 }
 
-function receive({ lifecycle, loop, history, fatal }: Core, parts: MemberParts, received: PeerMessage): void {
-  if (lifecycle.stopping || !parts.directory.accepts(received) || !history.accepts(received)) return;
-  const message = parts.managed.filter(received);
-  if (message === undefined) return;
+function receive({ lifecycle, loop, history, fatal }: Core, parts: MemberParts, message: PeerMessage): void {
+  if (lifecycle.stopping || parts.managed.isRolledBack) return;
+  if (!parts.directory.accepts(message) || !history.accepts(message)) return;
   try {
     parts.transfers.receive(message);
     if (message.kind === "propose" || message.kind === "read-index") loop.requestedBy(message.from);
     parts.router.receive(message);
   } catch (error) {
-    fatal(error);
+    if (error instanceof LostEntriesError) parts.managed.lostEntries(error);
+    else fatal(error);
   }
   loop.wake();
 }
@@ -128,6 +130,7 @@ function startTimers(core: Core, parts: MemberParts): void {
     parts.healer.check();
     parts.shortage.check();
     parts.featureLevel.check();
+    parts.receipts.check();
     parts.checkStalls();
     parts.damage.check();
     parts.storedEvidence.check();

@@ -10,7 +10,6 @@ import {
   awaitedNames,
   compareNames,
   type Facts,
-  formerAddresses,
   idOf,
   isExcluded,
   memberOf,
@@ -19,6 +18,7 @@ import {
   surplusOf,
   type Update,
 } from "./facts";
+import { leftBehindObstacle } from "./moves";
 import { type JoinAnswer, type JoinRequest, reasonCharactersMax, type Waiting } from "./protocol";
 
 /** The second repair of a name waits this long after the first. Each further one waits twice as long. */
@@ -68,7 +68,7 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
   }
   const replaces = old && hexId(old.ID);
   if (request.replaces !== replaces)
-    return replaces === undefined ? { kind: "replaces" } : { kind: "replaces", id: replaces };
+    return { kind: "replaces", ...(old && { id: hexId(old.ID), peerUrl: old.peerURLs[0]! }) };
   const place = placesOf(facts).find((one) => one.name === name || (old !== undefined && one.member === old));
   const waiting =
     divergedAgain(request) ??
@@ -122,23 +122,13 @@ function holderObstacle(old: MemberRecord, request: JoinRequest, facts: Facts): 
   }
   const hasMoved = !old.peerURLs.some((url) => request.peerUrls.includes(url));
   if (!hasMoved) return undefined;
-  if (isLeftBehind(request, facts)) {
-    const message =
-      `${holder} has the same name, and this data was left at its previous address; stop this process. ` +
-      "If that member is lost, move this data directory aside and restart";
-    return { reason: "duplicate", message };
-  }
+  const leftBehind = leftBehindObstacle(holder, request, facts);
+  if (leftBehind !== undefined) return leftBehind;
   if (facts.silentMs(old.ID) >= movedMs) return undefined;
   const message =
     `${holder} has the same name; it will be replaced after it has been unreachable for ` +
     `${formatDurationMs(movedMs)}`;
   return { reason: "duplicate", message };
-}
-
-/** Whether the applicant has old data, and runs at an address from which the member with its name has moved. */
-function isLeftBehind({ name, peerUrls, clusterId }: JoinRequest, facts: Facts): boolean {
-  const hasData = clusterId !== undefined;
-  return hasData && formerAddresses(facts).some((one) => one.name === name && peerUrls.includes(one.peerUrl));
 }
 
 /** Why the member `name` cannot be repaired now. Does not check the quorum. */

@@ -33,7 +33,6 @@ import type {
 } from "./protocol";
 import { spaceObstacle } from "./repair-space";
 import { resized } from "./resize";
-import { acknowledgedBy } from "./rollback";
 import { staleFlags } from "./stale-flags";
 
 export interface ControllerParts extends ProbeParts {
@@ -55,7 +54,7 @@ interface RecordAccess {
   written(): void;
 }
 
-/** How often the members are probed while there is nothing to do. This finds rolled-back disks. */
+/** How often the members are probed while there is nothing to do. */
 const idleProbeMs = 2_000;
 /** An applicant that has not asked for this long is forgotten. */
 const applicantMs = 5_000;
@@ -444,7 +443,7 @@ export class Controller {
       ),
       lastIndex: raft.briefStatus().lastIndex,
       machineOf: (id) => probes.answerOf(id)?.machine,
-      acknowledgedBy: (id) => acknowledgedBy(raft, id),
+      receiptOf: (id) => raft.newestReceipts().get(id),
       isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
       quorumProblem,

@@ -1,9 +1,9 @@
 /** What the leader knows when it decides a step, and the questions that several decisions ask. */
 import { hexId, type LogIndex, type MemberId } from "../../base/ids";
+import type { Receipt } from "../../consensus/types";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
 import type { QuorumCheck } from "../membership/quorum-guard";
-import type { Acknowledged } from "./protocol";
 
 export interface Facts {
   readonly self: MemberId;
@@ -17,8 +17,8 @@ export interface Facts {
   readonly lastIndex: LogIndex;
   /** The machine that the member reported in the latest probe. */
   machineOf(id: MemberId): string | undefined;
-  /** The last committed entry that the member has acknowledged to this leader. */
-  acknowledgedBy(id: MemberId): Acknowledged | undefined;
+  /** The last committed entry that a voter is known to have acknowledged. */
+  receiptOf(id: MemberId): Receipt | undefined;
   isRemoved(id: MemberId): boolean;
   isConnected(id: MemberId): boolean;
   readonly quorumProblem: QuorumCheck;

@@ -2,18 +2,17 @@
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { isRefusal, messageOf, refuse, StoreError } from "../../base/errors";
 import { hexId, type MemberId, noMember } from "../../base/ids";
+import type { LostEntriesError } from "../../consensus/lost-entries";
 import { managedKind, managedName, type ManagedRecord, type ManagedStep } from "../../state/managed-record";
 import type { ClusterView } from "../membership/cluster-view";
 import { unlessExpected } from "../membership/quorum-guard";
 import { PeerCallError } from "../requests/peer-calls";
 import { json, noBody, peerMethod } from "../requests/peer-method";
-import type { PeerMessage } from "../requests/peer-message";
 import { printable } from "./admission";
 import { Controller, type ControllerParts } from "./controller";
 import { lostQuorum } from "./lost-quorum";
 import { probeMethod } from "./probes";
 import {
-  type Acknowledged,
   clusterSizeMax,
   diverged,
   type IdlePeer,
@@ -31,7 +30,6 @@ import {
   WaitingShape,
 } from "./protocol";
 import { freeSpace } from "./repair-space";
-import { acknowledgedBy, lossOf } from "./rollback";
 
 interface ManagedParts extends ControllerParts {
   readonly member: ControllerParts["member"] & {
@@ -48,6 +46,7 @@ interface ManagedParts extends ControllerParts {
   /** Undefined outside managed mode. */
   readonly managed: ManagedOptions | undefined;
   readonly view: ClusterView;
+  readonly fatal: (error: unknown) => void;
   readonly fence: { readonly reason: string | undefined };
   readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
 }
@@ -97,7 +96,7 @@ export class ManagedCluster {
   constructor(private readonly parts: ManagedParts) {
     const { calls, clock } = parts;
     this.#hadLeaderAtMs = clock.monotonicMs();
-    calls.answer(probeMethod, (acknowledged) => this.#probe(acknowledged));
+    calls.answer(probeMethod, () => this.#probe());
     calls.answer(waitingMethod, () => [...this.#waitingOf(this.#leading()), ...this.notices]);
     calls.answerLazily(requestMethod, (request, from) => this.#leading().answer(from, request()));
   }
@@ -223,20 +222,15 @@ export class ManagedCluster {
     return (await this.#verdictOn({ kind: "may-delete" })) === undefined;
   }
 
-  /** Undefined unless this member leads. */
-  acknowledgedBy(id: MemberId): Acknowledged | undefined {
-    return acknowledgedBy(this.parts.raft, id);
+  /** In managed mode, a member that has lost entries ignores all messages, so it neither votes nor acknowledges. */
+  get isRolledBack(): boolean {
+    return this.#isRolledBack;
   }
 
-  /** In managed mode, a member that has lost entries ignores all messages, so it neither votes nor acknowledges. */
-  filter(message: PeerMessage): PeerMessage | undefined {
-    if (!this.isEnabled) return message;
-    if (message.kind === "heartbeat") this.verify({ index: message.commit });
-    if (this.#isRolledBack) return undefined;
-    if (message.kind !== "heartbeat" || this.parts.raft.briefStatus().lastTerm >= message.term)
-      return message;
-    // A rolled-back log may end with entries that this leader had replaced. A heartbeat would commit them unchecked.
-    return { ...message, commit: 0 };
+  /** Stops an outdated member: for a repair in managed mode, and otherwise by ending the process. */
+  lostEntries(error: LostEntriesError): void {
+    if (this.isEnabled) this.rolledBack(`its disk was rolled back: it ${error.finding}`);
+    else this.parts.fatal(error);
   }
 
   rolledBack(reason: string): void {
@@ -334,15 +328,8 @@ export class ManagedCluster {
     if (waiting === undefined) this.#trouble.resolve({ cause: "damaged", reason: damage });
   }
 
-  /** Checks that the log has what a leader remembers of this member. */
-  verify(acknowledged: Acknowledged): void {
-    const loss = lossOf(this.parts.raft, acknowledged);
-    if (loss !== undefined) this.rolledBack(loss);
-  }
-
-  #probe(acknowledged: Acknowledged): Probe {
+  #probe(): Probe {
     const { managed, member, state, fence } = this.parts;
-    if (managed !== undefined) this.verify(acknowledged);
     if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
     const isHealthy = member.health.damage.current === undefined && !member.isStuck;
     const notices = [...this.notices];

@@ -1,20 +1,24 @@
 /**
- * Excludes the data directory that a member leaves behind when it is copied to another address. That directory has the
- * member's id, so it could vote, and form a majority that lacks acknowledged writes.
+ * Below feature level 9 there are no receipts, so this file keeps the protection of release 0.7.0. It excludes the data
+ * directory that a member leaves behind when it is copied to another address, and nothing else.
  *
  * After a move, the leader records a log entry that the member has acknowledged at its new address. The old directory
  * lacks that entry, so every member that has applied the record rejects it in the handshake, even without a leader.
  */
+import { receiptsLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
+import type { Receipt } from "../../consensus/types";
 import type { ManagedRecord, Move } from "../../state/managed-record";
+import { endsBefore } from "../membership/receipts";
 import type { LogEnd } from "../ports";
-import type { Facts, Update } from "./facts";
-import type { Acknowledged } from "./protocol";
+import { type Facts, formerAddresses, type Update } from "./facts";
+import type { JoinRequest, Waiting } from "./protocol";
 
-type MoveFacts = Pick<Facts, "record" | "members" | "lastIndex" | "acknowledgedBy" | "machineOf">;
+type MoveFacts = Pick<Facts, "record" | "members" | "featureLevel" | "lastIndex" | "receiptOf" | "machineOf">;
 
 /** Returns the record with the next change of its moves, or undefined if they are up to date. */
 export function newMoves(facts: MoveFacts): Update | undefined {
+  if (facts.featureLevel >= receiptsLevel) return undefined;
   const { record, members } = facts;
   const known = record.moves ?? [];
   const moves = members.flatMap(({ ID, name, peerURLs }): Move | [] => {
@@ -22,8 +26,7 @@ export function newMoves(facts: MoveFacts): Update | undefined {
     const move = known.find((one) => one.memberId === memberId);
     // An operator may register the new URL before moving the data, so a change of machine also counts as a move.
     const machine = facts.machineOf(ID) ?? move?.machine;
-    if (move?.peerUrl === peerUrl && move.machine === machine)
-      return confirmed(move, facts.acknowledgedBy(ID));
+    if (move?.peerUrl === peerUrl && move.machine === machine) return confirmed(move, facts.receiptOf(ID));
     // This also matches a replacement with the same name. That is harmless, because the old machine has another id.
     const hadOtherAddress = record.addresses?.some((one) => one.name === name && one.peerUrl !== peerUrl);
     if (move === undefined && hadOtherAddress !== true) return [];
@@ -33,19 +36,32 @@ export function newMoves(facts: MoveFacts): Update | undefined {
 }
 
 /** An entry from before the move proves nothing, because the old directory may have it too. */
-function confirmed(move: Move, acknowledged: Acknowledged | undefined): Move {
+function confirmed(move: Move, acknowledged: Receipt | undefined): Move {
   const { awaitedIndex, ...rest } = move;
-  if (awaitedIndex === undefined || acknowledged?.term === undefined) return move;
-  const { index, term } = acknowledged;
-  return index < awaitedIndex ? move : { ...rest, acknowledged: { index, term } };
+  if (awaitedIndex === undefined || acknowledged === undefined) return move;
+  return acknowledged.index < awaitedIndex ? move : { ...rest, acknowledged };
 }
 
 /**
- * Whether a log that ends at `end` lacks the entry that member `id` acknowledged after its last move. That entry is
- * committed, so the member's own log never loses it.
+ * Whether a log that ends at `end` lacks the entry that member `id` acknowledged after its last recorded move. This stays
+ * true at level 9, so the protection has no gap before the first receipts.
  */
 export function predatesMove(record: ManagedRecord | undefined, id: MemberId, end: LogEnd): boolean {
-  const entry = record?.moves?.find(({ memberId }) => memberId === hexId(id))?.acknowledged;
-  // An old log can be longer, if it ends with entries that a later leader has replaced.
-  return entry !== undefined && (end.term < entry.term || end.index < entry.index);
+  return endsBefore(end, record?.moves?.find(({ memberId }) => memberId === hexId(id))?.acknowledged);
+}
+
+/**
+ * Keeps old data at a member's former address from replacing that member, which `holder` describes. Applicants of later
+ * releases than 0.7.0 check this themselves (`bootstrap/managed/copies.ts`).
+ */
+export function leftBehindObstacle(holder: string, request: JoinRequest, facts: Facts): Waiting | undefined {
+  const { name, peerUrls, clusterId } = request;
+  const hasData = clusterId !== undefined;
+  if (facts.featureLevel >= receiptsLevel || !hasData) return undefined;
+  if (!formerAddresses(facts).some((one) => one.name === name && peerUrls.includes(one.peerUrl)))
+    return undefined;
+  const message =
+    `${holder} has the same name, and this data was left at its previous address; stop this process. ` +
+    "If that member is lost, move this data directory aside and restart";
+  return { reason: "duplicate", message };
 }

@@ -36,7 +36,7 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     nowMs: 0,
     lastIndex: 0,
     machineOf: () => undefined,
-    acknowledgedBy: () => undefined,
+    receiptOf: () => undefined,
     isRemoved: () => false,
     isConnected: isUp,
     quorumProblem: () => "m0 is unreachable",

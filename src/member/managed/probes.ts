@@ -1,12 +1,15 @@
 /** The leader asks all members how they are, so that each step rests on fresh answers. */
+import { Type } from "@sinclair/typebox";
 import type { LogIndex, MemberId } from "../../base/ids";
 import type { Uses } from "../parts";
 import { unlessExpected } from "../membership/quorum-guard";
 import { json, peerMethod } from "../requests/peer-method";
-import { AcknowledgedShape, type Probe, ProbeShape } from "./protocol";
-import { acknowledgedBy } from "./rollback";
+import { type Probe, ProbeShape } from "./protocol";
 
-export const probeMethod = peerMethod("managed-probe", json(AcknowledgedShape), json(ProbeShape));
+/** Releases up to 0.7.0 require a log index, and check that they have that entry. */
+const ProbeRequestShape = Type.Object({ index: Type.Integer({ minimum: 0 }) });
+
+export const probeMethod = peerMethod("managed-probe", json(ProbeRequestShape), json(ProbeShape));
 
 export type ProbeParts = Uses<"self" | "raft" | "state" | "calls" | "peers" | "clock" | "electionTimeoutMs">;
 
@@ -61,11 +64,10 @@ export class Probes {
   }
 
   async #ask(id: MemberId): Promise<Probe | undefined> {
-    const { self, raft, calls, peers, electionTimeoutMs } = this.parts;
+    const { self, calls, peers, electionTimeoutMs } = this.parts;
     if (id !== self && peers.activeSinceMs(id) === undefined) return undefined;
-    const acknowledged = acknowledgedBy(raft, id) ?? { index: 0 };
     // Earlier releases do not know the call.
-    return unlessExpected(calls.call(id, probeMethod, acknowledged, electionTimeoutMs));
+    return unlessExpected(calls.call(id, probeMethod, { index: 0 }, electionTimeoutMs));
   }
 
   answerOf(id: MemberId): Probe | undefined {

@@ -124,8 +124,12 @@ export const JoinAnswerShape = Type.Union([
     members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
     fork: Type.Optional(ForkShape),
   }),
-  /** Ask again with this value of `replaces`. */
-  Type.Object({ kind: Type.Literal("replaces"), id: Type.Optional(HexId) }),
+  /** Ask again with this value of `replaces`. `peerUrl` is where that member is registered; it is absent up to release 0.7.0. */
+  Type.Object({
+    kind: Type.Literal("replaces"),
+    id: Type.Optional(HexId),
+    peerUrl: Type.Optional(Type.String()),
+  }),
   /** Ask again with another `memberId`. */
   Type.Object({ kind: Type.Literal("id-used") }),
   Type.Object({ kind: Type.Literal("wait"), waiting: WaitingShape }),
@@ -158,13 +162,6 @@ export type LeaderRequest = Static<typeof LeaderRequestShape>;
 export const VerdictShape = Type.Object({ waiting: Type.Optional(WaitingShape) });
 export type Verdict = Static<typeof VerdictShape>;
 
-/** A committed entry that a member has acknowledged. Its log must still have it. */
-export const AcknowledgedShape = Type.Object({
-  index: Type.Integer({ minimum: 0 }),
-  term: Type.Optional(Type.Integer()),
-});
-export type Acknowledged = Static<typeof AcknowledgedShape>;
-
 /** An entry of a fixed `--peers` list, with the registered peer URL that a member had when it last responded there. */
 const ListedPeerShape = Type.Object({ url: Type.String(), registeredUrl: Type.Optional(Type.String()) });
 export type ListedPeer = Static<typeof ListedPeerShape>;
@@ -192,7 +189,7 @@ export const ProbeShape = Type.Object({
 export type Probe = Static<typeof ProbeShape>;
 
 export interface ManagedOptions {
-  /** The host name and the advertised peer URL. The leader notices a move when this text changes. */
+  /** The host name and the advertised peer URL. The leader notices a move when this text changes (`moves.ts`). */
   readonly machine?: string;
   /** `--cluster-size`. It counts only when the cluster becomes managed. */
   readonly size: number;
@@ -208,6 +205,4 @@ export interface ManagedOptions {
   readonly fork?: Fork | undefined;
   /** This member's name, if `--force-new-cluster-on` has it. The flag takes effect only once. */
   readonly forcedOn?: string | undefined;
-  /** What the leader remembered of this member just before the start. */
-  readonly acknowledged?: Acknowledged | undefined;
 }

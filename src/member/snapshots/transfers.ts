@@ -12,6 +12,7 @@ import type { Scrub } from "../integrity/scrub";
 import type { ConsensusLoop } from "../loop";
 import type { MemberOptions } from "../options";
 import type { PeerMessage } from "../requests/peer-message";
+import type { RecordedReceipts } from "../membership/receipts";
 import type { Proposals } from "../requests/proposals";
 import type { Reads } from "../requests/reads";
 import type { CurrentDatabase } from "./current-database";
@@ -28,6 +29,7 @@ interface SnapshotTransfersParts extends Uses<"ports" | "keyRing" | "raft" | "fa
   readonly applier: Pick<Applier, "drop">;
   readonly proposals: Pick<Proposals, "skipped">;
   readonly reads: Pick<Reads, "applied">;
+  readonly receipts: Pick<RecordedReceipts, "applied">;
   readonly damage: Pick<DamageWatch, "note">;
   readonly scrub: Pick<Scrub, "run">;
   readonly isDiskTight: () => boolean;
@@ -119,6 +121,7 @@ export class SnapshotTransfers {
         `the snapshot for entry ${position.index} contains the state at entry ${state.appliedIndex}`,
       );
       raft.snapshotInstalled(position);
+      this.parts.receipts.applied();
       proposals.skipped(position.term);
       reads.applied(position.index);
       database.retire(former);

@@ -32,7 +32,7 @@ export interface Hello {
   readonly peerUrls: readonly string[];
   /** Whether the member has no data yet. */
   readonly isFresh: boolean;
-  /** The last entry of the member's log. Absent outside managed mode, and up to release 0.6.0. */
+  /** The last entry of the member's log. Absent up to release 0.6.0, and outside managed mode in 0.7.0. */
   readonly logEnd?: LogEnd;
 }
 
@@ -69,7 +69,7 @@ export const refusals = {
   "outdated-copy": {
     status: 410,
     retry: true,
-    text: "the member has moved, and this data directory is from before the move; stop this process",
+    text: "this data directory is an old copy, and lacks log entries that the member has acknowledged; stop this process",
   },
   superseded: {
     status: 409,

@@ -4,7 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { Run } from "../../base/compression/entry-compressor";
-import { compressedDataLevel } from "../../base/feature-level";
+import { compressedDataLevel, receiptsLevel } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { LogEnd } from "../../member/ports";
 import type { PeerMessage } from "../../member/requests/peer-message";
@@ -13,7 +13,7 @@ import { Http2ClientSession } from "../../client/http2/client-session";
 import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../../client/http2/client-stream";
 import { NodeSocket } from "../http2/node-socket";
 import { ByteWriter } from "./bytes";
-import { encodeMessage } from "./codec";
+import { encodeMessage, withoutReceipt } from "./codec";
 import { isEncrypted } from "../is-encrypted";
 import { type PeerContext, Silence, warnSeldom, withoutNumbers } from "./context";
 import { dial, targetOf } from "./dial";
@@ -119,6 +119,13 @@ export class Lane implements ClientReceiver {
     return this.open && this.#level >= compressedDataLevel;
   }
 
+  /** From the cluster's level 9 on, every accepted peer knows receipts, so they are also sent while connecting. */
+  get #acceptsReceipts(): boolean {
+    return (
+      (this.open && this.#level >= receiptsLevel) || this.context.identity.levels().oldest >= receiptsLevel
+    );
+  }
+
   /** The peer URL of the open connection. Undefined if the lane is down, or if the other member dialed. */
   get url(): string | undefined {
     return this.open && !this.#bySpare ? this.urls[this.#urlAt % this.urls.length] : undefined;
@@ -163,7 +170,7 @@ export class Lane implements ClientReceiver {
     }
     if (message.kind === "propose" && this.#state !== "open") return false;
     const start = this.#queue.end;
-    encodeMessage(this.#queue, message, runs);
+    encodeMessage(this.#queue, this.#acceptsReceipts ? message : withoutReceipt(message), runs);
     const bytesMax = this.#state === "open" ? queueBytesMax[this.name] : dialingQueueBytesMax;
     const tooLong = this.#queue.end - start > messageBytesMax;
     // An empty queue accepts even a message larger than `bytesMax`. Otherwise such a message could never be sent.

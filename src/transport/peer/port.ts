@@ -77,7 +77,9 @@ export class PeerPort implements IncomingPort {
     handler: PeerHandler,
   ): RefusalReason | undefined {
     if (isFresh && handler.hasLived?.(from) === true) return "lost-data";
-    if (logEnd !== undefined && handler.isOutdatedCopy?.(from, logEnd) === true) return "outdated-copy";
+    const isSecondProcess = this.host.presence.hasOtherProcess(from, incarnation);
+    if (logEnd !== undefined && handler.isOutdatedCopy?.(from, logEnd, isSecondProcess) === true)
+      return "outdated-copy";
     if (this.host.presence.isSuperseded(from, incarnation)) return "superseded";
     return undefined;
   }

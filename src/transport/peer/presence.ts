@@ -39,6 +39,12 @@ export class Presence {
     return known?.sinceMs === undefined ? undefined : known.newestLevel;
   }
 
+  /** Whether the member is connected with another incarnation than this one. */
+  hasOtherProcess(id: MemberId, incarnation: bigint): boolean {
+    const known = this.#members.get(id);
+    return known !== undefined && known.lanes.size > 0 && known.incarnation !== incarnation;
+  }
+
   /** Whether this incarnation (process run) of the member has been replaced by a newer one that is connected. */
   isSuperseded(id: MemberId, incarnation: bigint): boolean {
     const known = this.#members.get(id);

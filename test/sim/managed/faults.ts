@@ -1,7 +1,8 @@
 /**
  * The random faults of a run in managed mode. Disks are harmed only within what managed mode promises to survive: a
- * minority at a time, and a rollback only while a leader can detect it.
+ * minority at a time, and a rollback only if a leader or the recorded receipts can detect it.
  */
+import { newestLevel } from "../../../src/base/feature-level";
 import type { Rng } from "../../../src/base/rng";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, logDirectory, type Machine, urlOf, type VolumeImage } from "./machine";
@@ -32,6 +33,22 @@ export class ManagedFaults {
     this.#rng = rng;
     this.#operator = simulation.options.changesByName ? new NamedOperator(simulation, rng) : undefined;
     simulation.mayForce = false;
+    if (simulation.options.upgrades)
+      for (const machine of simulation.machines) this.#later(25_000, () => this.#upgrade(machine));
+  }
+
+  #upgrade(machine: Machine): void {
+    const simulation = this.#simulation;
+    if (machine.newestLevel === newestLevel) return;
+    if (this.#isPaused) return this.#later(2_000, () => this.#upgrade(machine));
+    machine.newestLevel = newestLevel;
+    simulation.count("fault: upgrade");
+    simulation.restart(machine, false, this.#rng.below(1_000));
+  }
+
+  /** True while the last fault must not be disturbed. */
+  get #isPaused(): boolean {
+    return this.#undetected !== undefined || this.#simulation.clock.monotonicMs() < this.#calmUntilMs;
   }
 
   start(): void {
@@ -69,7 +86,15 @@ export class ManagedFaults {
   stepTaken(machine: Machine): void {
     const { clock, options } = this.#simulation;
     if (this.#rng.below(100) >= options.stepFaultPercent) return;
-    const fault = this.#pick(["crash", "powerCut", "diskStep", "diskStep", "partition", "wipe"] as const);
+    const fault = this.#pick([
+      "crash",
+      "powerCut",
+      "diskStep",
+      "diskStep",
+      "partition",
+      "wipe",
+      "rollBack",
+    ] as const);
     const victim = this.#rng.below(2) === 0 ? machine : this.#pick(this.#present());
     if (options.faults.includes(fault)) clock.after(this.#rng.below(20), () => this.#inject(fault, victim));
   }
@@ -77,6 +102,7 @@ export class ManagedFaults {
   /** Called when a process has ended. */
   crashed(machine: Machine): void {
     this.#doomed.delete(machine);
+    if (machine.newestLevel < newestLevel && this.#rng.below(2) === 0) machine.newestLevel = newestLevel;
     if (this.#isStopped || !this.#simulation.options.faults.includes("rollBack")) return;
     if (!this.#images.has(machine) || this.#rng.below(3) === 0) this.#images.set(machine, machine.image());
   }
@@ -99,8 +125,7 @@ export class ManagedFaults {
 
   #inject(fault: ManagedFault, machine: Machine): void {
     const simulation = this.#simulation;
-    if (this.#isStopped || this.#undetected !== undefined) return;
-    if (simulation.clock.monotonicMs() < this.#calmUntilMs) return;
+    if (this.#isStopped || this.#isPaused) return;
     const detail = this.#cause(fault, machine);
     if (detail === false) return;
     const name = detail === true ? fault : `${fault}: ${detail}`;
@@ -192,8 +217,7 @@ export class ManagedFaults {
     simulation.quietUntilMs = clock.monotonicMs() + 15_000;
     // The member has all entries when its disk stops, so it does not lag.
     clock.after(1_000, () => {
-      if (this.#isStopped || this.#undetected !== undefined || clock.monotonicMs() < this.#calmUntilMs)
-        return;
+      if (this.#isStopped || this.#isPaused) return;
       machine.stall = {
         fromMs: clock.monotonicMs(),
         untilMs: clock.monotonicMs() + 6_000 + this.#rng.below(8_000),
@@ -401,27 +425,72 @@ export class ManagedFaults {
     return kind;
   }
 
-  #rollBack(machine: Machine): boolean | string {
+  #rollBack(drawn: Machine): boolean | string {
     const simulation = this.#simulation;
-    const { clock } = simulation;
-    const image = this.#images.get(machine);
+    const { clock, oldCopies } = simulation;
+    const usable = [...this.#images].filter(([, image]) => !oldCopies.mayBeSoleVoter(image));
+    const covered = usable.filter(
+      ([machine, image]) => oldCopies.isCovered(machine, image) && this.#mayHarm(machine),
+    );
+    if (covered.length > 0 && this.#rng.below(4) > 0) return this.#startOldCopy(...this.#pick(covered));
+    const image = usable.find(([machine]) => machine === drawn)?.[1];
+    if (image !== undefined) return this.#rollBackBesideLeader(drawn, image);
+    if (drawn.member === undefined) return false;
+    // A restart leaves an image, which is out of date a little later.
+    this.#images.delete(drawn);
+    simulation.restart(drawn, false, 0);
+    for (const delayMs of [4_000, 7_000]) clock.after(delayMs, () => this.#inject("rollBack", drawn));
+    return false;
+  }
+
+  /** The receipts cover this copy, so any other fault may happen at the same time. */
+  #startOldCopy(machine: Machine, image: VolumeImage): string {
+    const simulation = this.#simulation;
+    const { clock, judge } = simulation;
+    const others = this.#present().filter((other) => other !== machine && judge.isVoter(other));
+    const moment = this.#momentOf(image);
+    if (this.#rng.below(3) === 0) {
+      this.#harm(machine, () => machine.replaceVolume(image));
+      return `by receipts${moment}`;
+    }
+    // The largest minority misses some writes. After a power failure, it starts first, together with the copy.
+    const lagging = others.slice(0, judge.voters >> 1);
+    const writingMs = 1_500;
+    for (const other of lagging) simulation.restart(other, true, writingMs + this.#rng.below(1_000));
+    this.#calmUntilMs = clock.monotonicMs() + writingMs;
+    clock.after(writingMs, () => {
+      if (this.#isStopped || !simulation.oldCopies.isCovered(machine, image) || !this.#mayHarm(machine))
+        return;
+      for (const other of others.slice(lagging.length))
+        simulation.restart(other, true, 4_000 + this.#rng.below(6_000));
+      this.#harm(machine, () => machine.replaceVolume(image), this.#rng.below(1_000));
+    });
+    return `by receipts, with a power failure${moment}`;
+  }
+
+  /** What has happened since the copy was made, for the coverage goals. */
+  #momentOf({ last, newestLevel: levelOfCopy }: VolumeImage): string {
+    if (levelOfCopy < newestLevel) return ", from before the upgrade";
+    if (this.#isRepairing() || this.#simulation.judge.record?.isShrinking === true)
+      return ", during a membership change";
+    const startIndex = this.#simulation.leader()?.member!.raft.briefStatus().startIndex ?? 0;
+    return startIndex > last!.lastIndex ? ", in need of a snapshot" : "";
+  }
+
+  /** Only the current leader may know what this copy lacks, so no other fault happens until it is detected. */
+  #rollBackBesideLeader(machine: Machine, image: VolumeImage): boolean | string {
+    const simulation = this.#simulation;
     const leader = simulation.leader();
     const id = machine.member?.id;
-    if (image === undefined && id !== undefined) {
-      // A restart leaves an image, which is out of date a little later.
-      simulation.restart(machine, false, 0);
-      clock.after(4_000, () => this.#inject("rollBack", machine));
-    }
-    if (image === undefined || leader === undefined || leader === machine || id === undefined) return false;
-    const acknowledged = leader.member!.managed.acknowledgedBy(id);
-    if (!this.#isCalm() || acknowledged === undefined || !this.#mayHarm(machine)) return false;
-    const { last } = image;
-    const isSameId = last?.id === id;
-    if (isSameId && acknowledged.index <= last.lastIndex && (acknowledged.term ?? 0) <= last.lastTerm)
-      return false;
+    if (leader === undefined || leader === machine || id === undefined) return false;
+    const { progress, commit } = leader.member!.raft.status();
+    const match = progress.find((one) => one.id === id)?.match;
+    if (!this.#isCalm() || match === undefined || !this.#mayHarm(machine)) return false;
+    const isSameId = image.last?.id === id;
+    if (isSameId && Math.min(match, commit) <= image.last!.lastIndex) return false;
     // The image may hold a founder that has not started yet, so its detection is awaited in any case.
     this.#undetected = machine;
-    clock.after(8_000, () => this.retired(machine));
+    simulation.clock.after(8_000, () => this.retired(machine));
     this.#harm(machine, () => machine.replaceVolume(image), this.#rng.below(2_000));
     return isSameId ? true : "to an earlier member";
   }

@@ -23,6 +23,8 @@ export class ManagedJudge {
   record: ManagedRecord | undefined;
   /** The machines whose volume was harmed, with the id that it held then. */
   readonly faulty = new Map<Machine, MemberId | undefined>();
+  /** The index of the last membership change that gave a sole voter a second one. */
+  soleVoterUntilIndex = 0;
   readonly #volumes = new Map<MemberId, { readonly machine: Machine; readonly generation: number }>();
   readonly #everVoters = new Set<MemberId>();
   readonly #restorePoints = new Map<ClusterId, string>();
@@ -64,7 +66,8 @@ export class ManagedJudge {
     );
   }
 
-  configurationChanged({ type, memberId, context }: ConfigurationChange, nowMs: number): void {
+  configurationChanged({ type, memberId, context }: ConfigurationChange, index: number, nowMs: number): void {
+    if (this.voters < 2) this.soleVoterUntilIndex = index;
     claim(
       this.record?.isPaused !== true,
       () => `${type} of ${hexId(memberId)} while automatic steps are paused`,

@@ -1,5 +1,6 @@
 /** A machine in managed mode: a fixed name and peer URL, a volume that can be replaced, and the server's main loop. */
 import { dirname } from "node:path";
+import { newestLevel, receiptsLevel } from "../../../src/base/feature-level";
 import type { ClusterId, MemberId } from "../../../src/base/ids";
 import type { SeededRng } from "../../../src/base/rng";
 import { type Note, noteOf, storedMember, volumeFileName } from "../../../src/config/stored-member";
@@ -21,11 +22,15 @@ import type { ManagedRunOptions } from "./options";
 export const dataDirectory = "/data";
 export const logDirectory = "/data/log";
 const logSegmentBytes = 16 * 1024;
+/** Shorter than in the product, so that a run has many old copies. */
+export const receiptsIntervalMs = 2_000;
 
 /** The content of a volume at a time when no process ran on it. */
 export interface VolumeImage {
   readonly files: ReadonlyMap<string, Uint8Array>;
   readonly generation: number;
+  readonly durableCommit: number;
+  readonly newestLevel: number;
   /** The member that ran last, and an upper bound for the end of its log. */
   readonly last: { readonly id: MemberId; readonly lastIndex: number; readonly lastTerm: number } | undefined;
 }
@@ -67,6 +72,10 @@ export class Machine {
   firstFlags: { readonly peers: readonly Machine[]; readonly size: number } | undefined;
   /** The host name, if it is no longer the machine's name. */
   hostName: string | undefined;
+  /** The newest feature level of the release that the next process runs. */
+  newestLevel: number;
+  /** The commit index that the log on the volume has reported as durable. */
+  durableCommit = 0;
   /** No sync completes between these times. */
   stall = { fromMs: 0, untilMs: 0 };
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
@@ -76,6 +85,7 @@ export class Machine {
   /** True from the opening of a member's log until that member has ended. */
   hasOpenMember = false;
   #last: VolumeImage["last"];
+  #ranAtLevel = 0;
   #generations = 0;
   #volumes = 0;
   readonly #around: MachineSurroundings;
@@ -92,6 +102,7 @@ export class Machine {
     this.#rng = rng;
     this.isManaged = !around.options.converts || number >= around.options.size;
     this.flag = around.options.flag;
+    this.newestLevel = around.options.upgrades ? receiptsLevel - 1 : newestLevel;
     this.host = this.#newHost();
   }
 
@@ -132,7 +143,8 @@ export class Machine {
       }
     };
     walk(dataDirectory);
-    return { files, generation: this.generation, last: this.#last };
+    const { generation, durableCommit } = this;
+    return { files, generation, durableCommit, newestLevel: this.#ranAtLevel, last: this.#last };
   }
 
   /** Replaces the volume, by an empty one if there is no image. The process must be down. */
@@ -140,6 +152,7 @@ export class Machine {
     this.host.dispose();
     this.host = this.#newHost();
     this.#last = image?.last;
+    this.durableCommit = image?.durableCommit ?? 0;
     this.generation = image?.generation ?? ++this.#generations;
     const { disk } = this.host;
     for (const [path, bytes] of image?.files ?? []) {
@@ -152,6 +165,7 @@ export class Machine {
   }
 
   logLost(): void {
+    this.durableCommit = 0;
     this.generation = ++this.#generations;
   }
 
@@ -178,7 +192,12 @@ export class Machine {
       applyCommitIntervalMs: 200,
       checkpointEntries: options.checkpointEntries,
       logSegmentBytes,
-      bounds: { startReserveBytes: 4_096, checkpointPauseMs: 2_000, comparison: { intervalMs: 10_000 } },
+      bounds: {
+        startReserveBytes: 4_096,
+        checkpointPauseMs: 2_000,
+        comparison: { intervalMs: 10_000 },
+        receiptsIntervalMs,
+      },
     };
     const failed = (_host: SimulatedHost, error: unknown) => around.failed(this, error);
     const host: SimulatedHost = new SimulatedHost(
@@ -214,9 +233,10 @@ export class Machine {
     const start = async (overrides: Partial<MemberOptions>): Promise<Member> => {
       around.starting(this, readLogIdentity(logDirectory, disk));
       this.hasOpenMember = true;
+      this.#ranAtLevel = this.newestLevel;
       const ports: Ports = { ...process.ports(), rng, disk };
       const member = await Member.start(
-        { ...options, newestLevel: this.host.newestLevel, ...overrides },
+        { ...options, newestLevel: this.newestLevel, ...overrides },
         ports,
         process.events,
       );

@@ -149,7 +149,7 @@ test("a single member cannot be removed, but can be replaced", () => {
 });
 
 test("changes by name are refused while a member runs an older release", () => {
-  const older = (machines: Machine[]) => (machines[2]!.host.newestLevel = 6);
+  const older = (machines: Machine[]) => (machines[2]!.newestLevel = 6);
   play(
     {},
     (story) => {

@@ -41,6 +41,8 @@ export interface ManagedRunOptions {
   readonly converts: boolean;
   /** Whether the operator changes members by name instead of scaling. All machines then keep their first flags. */
   readonly changesByName: boolean;
+  /** Whether the machines start with a release without receipts, and are upgraded at their restarts. */
+  readonly upgrades: boolean;
   readonly link: LinkOptions;
   /** How many of 1,000 requests to peer URLs are lost, and how many arrive again much later. */
   readonly requestLossPermille: number;
@@ -71,6 +73,7 @@ export function drawManagedOptions(seed: number, seconds: number): ManagedRunOpt
     restores: !converts && rng.below(5) === 0,
     converts,
     changesByName,
+    upgrades: new SeededRng(seed).fork(28).below(4) === 0,
     link: {
       delayMinMs: pick([0.2, 1, 3]),
       delayMeanMs: pick([0, 1, 5, 15]),

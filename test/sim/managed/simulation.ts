@@ -11,6 +11,7 @@ import { SeededRng } from "../../../src/base/rng";
 import type { Member } from "../../../src/member/member";
 import { PutRequestSchema, RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import { managedKind } from "../../../src/state/managed-record";
+import { receiptsKind } from "../../../src/state/receipts-record";
 import { VirtualClock } from "../clock";
 import { recordResponse } from "../contents";
 import { PowerCutError } from "../disk";
@@ -25,6 +26,7 @@ import { claim, textOf, Violation } from "../violation";
 import { ManagedJudge } from "./judge";
 import { dataDirectory, logDirectory, Machine, type MachineSurroundings } from "./machine";
 import { MachineNetwork } from "./network";
+import { OldCopies } from "./old-copies";
 import type { ManagedRunOptions } from "./options";
 
 export const machineCount = 5;
@@ -48,6 +50,7 @@ export class ManagedSimulation {
   readonly machines: Machine[] = [];
   readonly network: MachineNetwork;
   readonly judge = new ManagedJudge((what) => this.count(what));
+  readonly oldCopies = new OldCopies(this.judge, this.machines);
   readonly counts: Record<string, number> = {};
   readonly options: ManagedRunOptions;
   /** The size that the operator wants. As in a StatefulSet, the machines below it are kept running. */
@@ -99,7 +102,8 @@ export class ManagedSimulation {
   }
 
   #newReferee(): Referee {
-    return new Referee(this.#truth, (host, what) => this.trace(host, what));
+    const mayBeOutdated = ({ number }: SimulatedHost) => this.judge.faulty.has(this.machines[number]!);
+    return new Referee(this.#truth, (host, what) => this.trace(host, what), mayBeOutdated);
   }
 
   #surroundings(links: Links): MachineSurroundings {
@@ -124,6 +128,9 @@ export class ManagedSimulation {
       },
       request: (from, url, body) => network.request(from, url, body),
       starting: (machine, identity) => {
+        // A founder outside managed mode may have died while it created its log, and then starts again with a new one.
+        const hasNeverRun = identity === undefined && machine.host.id === undefined;
+        if (hasNeverRun) this.#referee.restarted(machine.host, true);
         if (identity === undefined || this.forked.has(machine)) return;
         claim(
           !machine.isForced || this.mayForce,
@@ -159,6 +166,8 @@ export class ManagedSimulation {
       },
       retired: (machine, cause) => {
         this.count(`retired: ${cause}`);
+        if (cause === "rolled-back" && !judge.faulty.has(machine))
+          this.#fail(new Violation(`R18: ${machine.name} is called outdated although its volume is intact`));
         this.listener?.retired(machine);
       },
       failed: (machine, error) => {
@@ -276,18 +285,25 @@ export class ManagedSimulation {
       // A log that is being created has no member yet.
       logOpened: (log) => this.#ofMember(() => this.#referee.logOpened(host(), log)),
       appended: (_log, batch) => this.#ofMember(() => this.#referee.given(host(), batch)),
-      durable: (_log, batch) => this.#ofMember(() => this.#referee.durable(host(), batch)),
+      durable: (_log, batch) =>
+        this.#ofMember(() => {
+          this.#referee.durable(host(), batch);
+          const machine = this.machines[host().number]!;
+          machine.durableCommit = Math.max(
+            machine.durableCommit,
+            batch.hardState?.commit ?? 0,
+            batch.snapshot?.index ?? 0,
+          );
+        }),
       applied: (_state, index, term, command, result, changes) =>
         this.#checked(() => {
           this.#hasMoved = true;
           const step = this.#truth.applied(index, term, command, result, changes, nowMs(), host().name);
           const operation = step?.command?.operation;
-          if (
-            operation?.case !== "record" ||
-            operation.value.kind !== managedKind.id ||
-            result.kind !== "record"
-          )
-            return;
+          if (operation?.case !== "record" || result.kind !== "record") return;
+          if (operation.value.kind === receiptsKind.id)
+            this.oldCopies.recorded(index, operation.value.value!);
+          if (operation.value.kind !== managedKind.id) return;
           this.judge.recordChanged(operation.value.value!, nowMs());
           this.trace(
             host(),
@@ -300,7 +316,7 @@ export class ManagedSimulation {
           this.#hasMoved = true;
           if (!this.#truth.configurationApplied(index, change, host().name) || !isMade) return;
           this.trace(host(), `${change.type} ${hexId(change.memberId)} at ${index}`);
-          this.judge.configurationChanged(change, nowMs());
+          this.judge.configurationChanged(change, index, nowMs());
           stepTaken();
         }),
       replaced() {},

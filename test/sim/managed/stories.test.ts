@@ -7,8 +7,8 @@ import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Hello } from "../../../src/bootstrap/managed/messages";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
-import { dataDirectory, type Machine, type VolumeImage } from "./machine";
-import { flipLogBit, never, play, type Story } from "./story";
+import { dataDirectory, type Machine } from "./machine";
+import { flipLogBit, never, play } from "./story";
 
 const filesOf = (machine: Machine) => machine.host.disk.list(dataDirectory);
 
@@ -124,65 +124,8 @@ test("requests that are late, or come from a second machine, remove no member", 
     story.wipe(machine);
     story.settles();
     simulation.restart(machine, false, never);
-    expect(join({})).toEqual({ kind: "replaces", id: hexId(machine.host.id!) });
+    expect(join({})).toEqual({ kind: "replaces", id: hexId(machine.host.id!), peerUrl: machine.url });
     expect(join({ memberId: oldId })).toEqual({ kind: "id-used" });
-  });
-});
-
-test.each([
-  ["before it starts", false],
-  ["from a heartbeat, if its request is lost", true],
-])("a rolled-back disk is detected %s, and stays retired after a restart", (_when, isRequestLost) => {
-  play({ usesDns: true }, (story, simulation) => {
-    const [machine] = story.followers as [Machine];
-    story.start(machine);
-    const image = machine.image();
-    simulation.setPaused(true);
-    simulation.pass(5_000);
-    if (isRequestLost) simulation.network.muted.add(machine);
-    story.harm(machine, () => machine.replaceVolume(image));
-    story.until(() => machine.node?.waiting !== undefined);
-    expect(simulation.counts[isRequestLost ? "retired: rolled-back" : "retired: RolledBackError"]).toBe(1);
-    simulation.network.muted.clear();
-    for (const each of simulation.machines) story.start(each);
-    story.waits(machine, "paused");
-    expect(machine.node!.waiting!.message).toContain("its disk was rolled back: it acknowledged log entry");
-  });
-});
-
-test("a disk that is rolled back to before its first entry is detected, although no peer connects to it", () => {
-  play({ usesDns: true }, (story, simulation) => {
-    const [machine] = story.followers as [Machine];
-    story.wipe(machine);
-    story.until(() => machine.member !== undefined);
-    story.start(machine);
-    const image = machine.image();
-    expect(image.last!.lastIndex).toBe(0);
-    story.settles();
-    simulation.network.muted.add(machine);
-    story.harm(machine, () => machine.replaceVolume(image));
-    story.until(() => machine.member !== undefined);
-    simulation.network.muted.clear();
-    story.until(() => simulation.counts["retired: rolled-back"] === 1);
-  });
-});
-
-test("a rolled-back log that ends with replaced entries applies none of them", () => {
-  play({ usesDns: true }, (story, simulation) => {
-    const machine = story.leader;
-    simulation.network.isolate([machine]);
-    const put = { case: "put", value: create(PutRequestSchema, { key: Buffer.from("never") }) } as const;
-    for (let count = 0; count < 100; count++) simulation.ask(machine, (member) => member.write(put));
-    story.until(() => story.leader !== machine);
-    story.start(machine);
-    const image = machine.image();
-    simulation.network.heal();
-    simulation.pass(3_000);
-    simulation.network.muted.add(machine);
-    story.harm(machine, () => machine.replaceVolume(image));
-    story.waits(machine, "unreachable");
-    expect(machine.node!.waiting!.message).toContain("but its log now has term");
-    simulation.network.muted.clear();
   });
 });
 
@@ -626,60 +569,6 @@ test("a copy that starts before its peers answer is not repaired in place of the
     simulation.pass(90_000);
     expect(story.steps).toEqual([]);
     expect(spare!.node!.waiting!.message).toContain(`copied from ${original.name}, which is running at`);
-  });
-});
-
-/** Registers another address for `moved`, and returns its volume from before that. */
-function move(story: Story, moved: Machine, role: string): VolumeImage {
-  const { id } = moved.member!;
-  story.start(moved);
-  const leftBehind = moved.image();
-  story.settles();
-  if (role === "leader") {
-    story.until(() => moved.member !== undefined);
-    story.call(story.leader, (member) => member.priority.moveForOperator(id));
-  }
-  expect(story.leader === moved).toBe(role === "leader");
-  // The simulator keeps each id on one machine, so only the registered address changes.
-  story.call(story.leader, (member) => member.updateMember(id, ["http://elsewhere:2380"]));
-  story.until(() => story.simulation.judge.record!.moves?.[0]?.acknowledged !== undefined, 5_000);
-  // A killed member applies its log again only when a leader tells it to, so wait until the record is on disk.
-  story.simulation.pass(10_000);
-  return leftBehind;
-}
-
-test.each(["leader", "follower"])(
-  "the data that a moved %s left behind does not vote, even if no leader remembers the member",
-  (role) => {
-    play({}, (story, simulation) => {
-      const first = story.leader;
-      const [moved, lagging] = story.followers as [Machine, Machine];
-      const leftBehind = move(story, moved, role);
-      simulation.restart(lagging, false, 3_000);
-      simulation.pass(2_000);
-      // Only `first` and the moved member have the writes since `lagging` stopped.
-      simulation.restart(first, false, 30_000);
-      story.harm(moved, () => moved.replaceVolume(leftBehind));
-      simulation.pass(20_000);
-      expect(simulation.leader()).toBeUndefined();
-      expect(moved.node!.waiting!.message).toContain("its data is from before the member moved");
-      story.wipe(moved);
-      story.settles(120_000);
-    });
-  },
-);
-
-test("the data that a moved member left behind does not replace it during an outage", () => {
-  play({}, (story, simulation) => {
-    const moved = story.followers[0]!;
-    const leftBehind = move(story, moved, "follower");
-    story.harm(moved, () => moved.replaceVolume(leftBehind));
-    // This is longer than the minute after which an empty volume may replace a member at another address.
-    simulation.pass(90_000);
-    expect(story.steps).toEqual([]);
-    expect(moved.node!.waiting!.message).toContain("this data was left at its previous address");
-    story.wipe(moved);
-    story.settles();
   });
 });
 

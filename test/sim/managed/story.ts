@@ -115,6 +115,7 @@ export function play(
     restores: false,
     converts: false,
     changesByName: false,
+    upgrades: false,
     link: { ...drawn.link, lossPermille: 0, repeatPermille: 0, overtakePermille: 0, delayMeanMs: 1 },
     requestLossPermille: 0,
     requestReplayPermille: 0,
