@@ -7,6 +7,7 @@ import type { Core, Vote } from "./core";
 import { becomeLeader } from "./leader";
 import type { MessageOf } from "./messages";
 import { isVoter, quorumHolds, voteResult } from "./quorum";
+import { lacksReceipt } from "./receipts";
 
 type CampaignKind = "pre-vote" | "vote" | "transfer";
 
@@ -64,6 +65,12 @@ export function onVoteAnswer(core: Core, message: MessageOf<"pre-vote-answer" | 
   if (core.role !== expectedRole) return;
   if (message.kind === "pre-vote-answer" && message.granted && message.term !== core.term + 1) return;
   core.noteOutdated(message.from, message.isOutdated === true);
+  if (lacksReceipt(core, message.receipt)) {
+    // R18: the voter refuses this log. A granted vote was meant for another process of this member, in the same term.
+    core.noteOutdated(core.id, true);
+    core.becomeFollower(core.term, noMember);
+    return;
+  }
   learnCommit(core, message);
   if (core.log.hasUnappliedConfiguration) {
     // R10: a membership change is committed but not applied, so this member may have an outdated list of voters. It

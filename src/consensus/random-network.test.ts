@@ -1,5 +1,6 @@
 /**
- * Seeded random schedules over clusters of 1–5 voters and up to 2 learners. `KEELSON_SEEDS=5000` runs more of them,
+ * Seeded random schedules over clusters of 1–5 voters and up to 2 learners, also with old copies of disks.
+ * `KEELSON_SEEDS=5000` runs more of them,
  * `KEELSON_SEED=17` only that one. A failing seed gets a test of its own below.
  */
 import { expect, test } from "bun:test";
@@ -18,7 +19,7 @@ function run(seed: number): RunSummary {
   }
 }
 
-test("[R1–R9, R13–R15] hold at every step under random schedules, and a healed network makes progress", () => {
+test("[R1–R9, R13–R15, R18] hold at every step under random schedules, and a healed network makes progress", () => {
   const { KEELSON_SEED, KEELSON_SEEDS } = process.env;
   const first = KEELSON_SEED === undefined ? 1 : Number(KEELSON_SEED);
   const count =

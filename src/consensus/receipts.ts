@@ -11,13 +11,13 @@ import type { Progress } from "./progress";
 import type { Receipt, Receipts } from "./types";
 
 /** Whether this member's log lacks the entry. Committed entries are the same in all logs, so their terms need no check. */
-export function lacksEntry({ log }: Core, { index, term }: Receipt): boolean {
-  return index > log.commit && log.term(index) !== term;
+export function lacksReceipt({ log }: Core, receipt: Receipt | undefined): boolean {
+  return receipt !== undefined && receipt.index > log.commit && log.term(receipt.index) !== receipt.term;
 }
 
 /** Throws if a leader remembers an entry that this member has lost. Nothing of that leader's message takes effect. */
 export function requireReceipt(core: Core, receipt: Receipt | undefined): void {
-  if (receipt !== undefined && lacksEntry(core, receipt))
+  if (receipt !== undefined && lacksReceipt(core, receipt))
     throw new LostEntriesError(core.id, { acknowledged: receipt.index, lastIndex: core.log.lastIndex });
 }
 

@@ -67,7 +67,7 @@ export type Message = MessageBase &
         readonly lastTerm: Term;
         readonly transfer: boolean;
       })
-    | {
+    | (WithReceipt & {
         readonly kind: "pre-vote-answer" | "vote-answer";
         readonly granted: boolean;
         /** The voter's commit index, and the term of the entry at that index. The term is 0 if it is unknown. */
@@ -75,7 +75,7 @@ export type Message = MessageBase &
         readonly commitTerm: Term;
         /** Present if the voter's log lacks the receipt of the request. */
         readonly isOutdated?: true;
-      }
+      })
     | {
         readonly kind: "append";
         readonly previousIndex: LogIndex;

@@ -4,7 +4,7 @@
 import { noMember } from "../base/ids";
 import type { Core } from "./core";
 import type { MessageOf } from "./messages";
-import { lacksEntry } from "./receipts";
+import { lacksReceipt } from "./receipts";
 
 /**
  * Refuses a vote request from an earlier term. The answer has the current term, which the sender then adopts
@@ -40,7 +40,7 @@ export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote"
  * until B learns that the removal is committed. But A refuses its vote if B's log is shorter.
  */
 function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted: boolean): void {
-  const isOutdated = message.receipt !== undefined && lacksEntry(core, message.receipt);
+  const isOutdated = lacksReceipt(core, message.receipt);
   // Another candidate may know only an older receipt, so its request proves nothing.
   if (isOutdated && core.leader === noMember) core.noteOutdated(core.id, true);
   core.sendAfterPersist.push({
@@ -52,6 +52,7 @@ function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted
     granted,
     commit: core.log.commit,
     commitTerm: core.log.term(core.log.commit) ?? 0,
+    receipt: core.receipts.get(message.from),
     ...(isOutdated && { isOutdated }),
   });
 }

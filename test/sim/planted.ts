@@ -7,6 +7,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { plugin } from "bun";
 import { type PlantedBug, plantedBugs } from "./planted-bugs";
+import { receiptMistakes } from "./planted-receipts";
 
 const root = join(import.meta.dir, "..", "..");
 
@@ -19,7 +20,7 @@ export function patched(text: string, { file, find, replace }: PlantedBug["patch
 }
 
 /** Returns the changed texts of all files that a bug affects. */
-export function changedFiles(bug: PlantedBug): Map<string, string> {
+export function changedFiles(bug: Pick<PlantedBug, "patches">): Map<string, string> {
   const texts = new Map<string, string>();
   for (const patch of bug.patches) {
     const path = join(root, patch.file);
@@ -30,7 +31,7 @@ export function changedFiles(bug: PlantedBug): Map<string, string> {
 
 /** Returns the changed texts of a bug's files. Throws if there is no such bug, or if it no longer fits. */
 export function changesOf(name: string): Map<string, string> {
-  const bug = plantedBugs.find((one) => one.name === name);
+  const bug = [...plantedBugs, ...receiptMistakes].find((one) => one.name === name);
   if (bug === undefined) throw new Error(`no bug is called ${JSON.stringify(name)}`);
   return changedFiles(bug);
 }

@@ -5,7 +5,11 @@
 import { assert } from "../../base/assert";
 import type { MemberId } from "../../base/ids";
 import { SeededRng } from "../../base/rng";
+import { LostEntriesError } from "../lost-entries";
 import type { Configuration, Message } from "../types";
+import { type CopyScenario, History, lacks, votersMin } from "./old-copies";
+import { drawSettings, type Weights } from "./random-settings";
+import { encodeReceipts } from "./receipt-record";
 import { Referee } from "./rules";
 import {
   SimulatedMember,
@@ -17,7 +21,17 @@ import {
 export interface RunSummary {
   readonly seed: number;
   readonly steps: number;
-  readonly counts: Referee["counts"];
+  readonly counts: Referee["counts"] & CopyCounts;
+}
+
+interface CopyCounts {
+  restoredCopies: number;
+  oldMachines: number;
+  allRestored: number;
+  copiesDuringChange: number;
+  outdatedVotes: number;
+  stoppedByHeartbeat: number;
+  stoppedBySnapshot: number;
 }
 
 const membersMax = 7;
@@ -30,40 +44,34 @@ export function runSeed(seed: number, steps = 3_000): RunSummary {
   const network = new RandomNetwork(seed);
   network.disturb(steps);
   network.heal();
-  return { seed, steps, counts: network.referee.counts };
-}
-
-/**
- * The relative frequency of each random action. Each seed has its own weights and turns some actions off, so
- * that rare combinations occur too.
- */
-interface Weights {
-  readonly deliver: number;
-  readonly drop: number;
-  readonly duplicate: number;
-  readonly tick: number;
-  readonly lapse: number;
-  readonly overthrow: number;
-  readonly take: number;
-  readonly write: number;
-  readonly apply: number;
-  readonly propose: number;
-  readonly read: number;
-  readonly change: number;
-  readonly transfer: number;
-  readonly checkpoint: number;
-  readonly crash: number;
-  readonly restart: number;
-  readonly partition: number;
-  readonly install: number;
-  readonly snapshotReport: number;
+  return { seed, steps, counts: { ...network.referee.counts, ...network.copyCounts } };
 }
 
 class RandomNetwork implements Surroundings {
   readonly referee: Referee;
+  readonly copyCounts: CopyCounts = {
+    restoredCopies: 0,
+    oldMachines: 0,
+    allRestored: 0,
+    copiesDuringChange: 0,
+    outdatedVotes: 0,
+    stoppedByHeartbeat: 0,
+    stoppedBySnapshot: 0,
+  };
   readonly #rng: SeededRng;
+  /** The member of each id. A restored copy replaces it here, but an old machine does not. */
   readonly #members = new Map<MemberId, SimulatedMember>();
   readonly #ids: MemberId[] = [];
+  readonly #disks: SimulatedMember[] = [];
+  readonly #scenario: CopyScenario;
+  readonly #history = new History();
+  /** Copies of disks that have not started. */
+  readonly #copies = new Map<MemberId, SimulatedMember>();
+  #startedCopy: SimulatedMember | undefined;
+  /** The messages that were on their way when the copy started. Its connections are new, so it gets none of them. */
+  #beforeCopy = new Set<Message>();
+  /** False once all disks were restored. */
+  #isJudged = true;
   readonly #options: MemberOptions;
   readonly #initial: { configuration: Configuration; start: { index: number; term: number } };
   readonly #weights: Weights;
@@ -78,49 +86,17 @@ class RandomNetwork implements Surroundings {
   constructor(seed: number) {
     const rng = new SeededRng(seed);
     this.#rng = rng;
-    const often = (weight: number): number => (rng.below(2) === 0 ? 0 : weight);
-    // One run in four consists mostly of membership changes and leader changes.
-    const storm = rng.below(4) === 0;
-    const electionTicks = 4 + rng.below(8);
-    this.#options = {
-      electionTicks,
-      heartbeatTicks: 1 + rng.below(2),
-      preVote: rng.below(4) > 0,
-      checkQuorum: rng.below(4) > 0,
-      appendBytesMax: [40, 200, 4096][rng.below(3)]!,
-      inflightBytesMax: 4096,
-      inflightMessagesMax: 1 + rng.below(6),
-      tailBytesMax: [1, 300, 100_000][rng.below(3)]!,
-      uncommittedBytesMax: 800,
-    };
-    this.#weights = {
-      deliver: 40,
-      drop: often(4),
-      duplicate: often(4),
-      tick: 8 + rng.below(12),
-      lapse: often(1),
-      overthrow: storm ? 2 : often(1),
-      take: 30,
-      write: 20,
-      apply: [2, 20][rng.below(2)]!,
-      propose: storm ? 1 : 8,
-      read: 3,
-      change: storm ? 12 : [0, 0, 2][rng.below(3)]!,
-      transfer: often(1),
-      checkpoint: often(2),
-      crash: often(1),
-      restart: 2,
-      partition: often(1),
-      install: 6,
-      snapshotReport: 3,
-    };
-    const voters = range(1 + rng.below(5));
+    const { scenario, options, weights } = drawSettings(rng);
+    this.#scenario = scenario;
+    this.#options = options;
+    this.#weights = weights;
+    const voters = range(Math.max(votersMin[scenario], 1 + rng.below(5)));
     const learners = range(rng.below(3)).map((id) => id + BigInt(voters.length));
     // In half of the runs, the founding members start from a snapshot at index 1. Their logs then lack entry 1, so a
     // member that joins later must be sent a snapshot.
     const start = rng.below(2) === 0 ? { index: 0, term: 0 } : { index: 1, term: 1 };
     this.#initial = { configuration: { voters, learners }, start };
-    this.referee = new Referee(this.#members, start.index, start.index);
+    this.referee = new Referee(() => this.#disks, start.index, start.index);
     for (const id of [...voters, ...learners]) this.#add(id, true);
   }
 
@@ -138,12 +114,30 @@ class RandomNetwork implements Surroundings {
     );
     this.#members.set(id, member);
     this.#ids.push(id);
+    this.#disks.push(member);
+    if (founder) this.#history.note(member.state);
+  }
+
+  get #judge(): Referee | undefined {
+    return this.#isJudged ? this.referee : undefined;
+  }
+
+  /** The members, and an old machine if one has started. */
+  get #processes(): SimulatedMember[] {
+    const isSecond = this.#scenario === "old-machine" && this.#startedCopy !== undefined;
+    return [...this.#members.values(), ...(isSecond ? [this.#startedCopy!] : [])];
   }
 
   // Called by the members; see `Surroundings`.
 
-  send(message: Message): void {
-    this.referee.leaves(message);
+  send(message: Message, from: SimulatedMember): void {
+    this.#judge?.leaves(message, from);
+    const counts =
+      message.kind === "heartbeat-answer" || (message.kind === "append-answer" && message.accepted);
+    // With two voters, a restored copy may catch up after a unanimous election.
+    const isOldMachine = from.isCopy && this.#scenario === "old-machine";
+    assert(!counts || !isOldMachine, `R18: the copy of ${from.id} takes part: it sends ${message.kind}`);
+    if ("isOutdated" in message) this.copyCounts.outdatedVotes++;
     if (message.kind === "snapshot") this.referee.counts.snapshots++;
     if (this.#cut.has(`${message.from}>${message.to}`)) {
       if (message.kind === "snapshot") this.#lost.push(message);
@@ -156,15 +150,16 @@ class RandomNetwork implements Surroundings {
   #lost: Message[] = [];
 
   taken(member: SimulatedMember, ready: Parameters<NonNullable<Surroundings["taken"]>>[1]): void {
-    this.referee.taken(member, ready, this.#mirrorLast);
+    this.#judge?.taken(member, ready, this.#mirrorLast);
   }
 
   applied(member: SimulatedMember): void {
-    this.referee.applied(member);
+    this.#judge?.applied(member);
+    this.#history.note(member.state);
   }
 
   confirmed(member: SimulatedMember, read: { context: number; index: number }): void {
-    this.referee.confirmed(member, read);
+    this.#judge?.confirmed(member, read);
   }
 
   snapshot(index: number): SimulatedState | undefined {
@@ -193,7 +188,8 @@ class RandomNetwork implements Surroundings {
 
   #act(action: keyof Weights): void {
     const rng = this.#rng;
-    const member = this.#members.get(this.#ids[rng.below(this.#ids.length)]!)!;
+    const processes = this.#processes;
+    const member = processes[rng.below(processes.length)]!;
     switch (action) {
       case "deliver":
         return this.#deliver(rng.below(Math.max(1, this.#messages.length)));
@@ -208,6 +204,10 @@ class RandomNetwork implements Surroundings {
         return this.#partition();
       case "overthrow":
         return this.#overthrow(member);
+      case "record":
+        return this.#record();
+      case "copy":
+        return this.#copyOrStart(member);
       case "restart":
         if (!member.running) {
           member.restart(rng.below(4));
@@ -279,7 +279,7 @@ class RandomNetwork implements Surroundings {
 
   /** All members that consider themselves leader. In partitions there may be several. */
   #leaders(): SimulatedMember[] {
-    return [...this.#members.values()].filter((m) => m.running && m.raft.status().role === "leader");
+    return this.#processes.filter((m) => m.running && m.raft.status().role === "leader");
   }
 
   #someLeader(): SimulatedMember | undefined {
@@ -288,7 +288,7 @@ class RandomNetwork implements Surroundings {
   }
 
   #watch(member: SimulatedMember): void {
-    if (member.running) this.referee.observe(member);
+    if (member.running) this.#judge?.observe(member);
   }
 
   #take(member: SimulatedMember): boolean {
@@ -303,19 +303,95 @@ class RandomNetwork implements Surroundings {
   #deliver(at: number): void {
     const message = this.#removeMessage(at);
     if (message === undefined) return;
-    const to = this.#members.get(message.to);
+    const to = this.#recipientOf(message);
     if (to === undefined || !to.running) {
       if (message.kind === "snapshot") this.#lost.push(message);
       return;
     }
-    to.raft.step(message);
-    this.#watch(to);
+    this.#step(to, message);
     if (message.kind !== "snapshot") return;
     const from = this.#members.get(message.from)!;
     if (from.running) {
       from.raft.reportSnapshot(message.to, true);
       this.#watch(from);
     }
+  }
+
+  #recipientOf(message: Message): SimulatedMember | undefined {
+    const found = this.#processes.filter(
+      ({ id, isCopy }) => id === message.to && !(isCopy && this.#beforeCopy.has(message)),
+    );
+    return found.length > 1 ? found[this.#rng.below(found.length)] : found[0];
+  }
+
+  #step(to: SimulatedMember, message: Message): void {
+    try {
+      to.raft.step(message);
+    } catch (error) {
+      if (!(error instanceof LostEntriesError)) throw error;
+      assert(to.isCopy, `R18: the intact member ${to.id} is stopped: ${error.message}`);
+      this.copyCounts[message.kind === "snapshot" ? "stoppedBySnapshot" : "stoppedByHeartbeat"]++;
+      to.crash(0, { entries: 0, hardState: false });
+    }
+    this.#watch(to);
+  }
+
+  #record(): void {
+    for (const { raft } of this.#leaders()) raft.propose([encodeReceipts(raft.newestReceipts())]);
+  }
+
+  /** Starts a copy if the guarantee covers one. Otherwise copies a disk, or lets the receipts spread. */
+  #copyOrStart(member: SimulatedMember): void {
+    if (this.#startedCopy !== undefined) return;
+    const rng = this.#rng;
+    const isCovered = (one: SimulatedMember) => this.#history.covers(one, this.#members.values());
+    const copy = this.#scenario === "all-restored" ? undefined : [...this.#copies.values()].find(isCovered);
+    if (copy !== undefined) {
+      if (rng.below(4) === 0) this.#start(copy);
+    } else if (rng.below(5) === 0) this.#rest();
+    else if (this.#scenario !== "all-restored" && rng.below(10) === 0) this.#loseLeaderDuringRecord();
+    else if (!this.#copies.has(member.id) || rng.below(8) === 0) this.#copies.set(member.id, member.copy());
+  }
+
+  /** A period without faults. Under constant faults, a receipt would rarely reach all members. */
+  #rest(): void {
+    this.#cut.clear();
+    for (let round = 0; round < 3 * this.#options.electionTicks; round++) {
+      this.#passRound();
+      if (round % this.#options.electionTicks === 0) this.#record();
+    }
+  }
+
+  /** The next leader gets the receipt only during its term, and has no acknowledgement from the copied member itself. */
+  #loseLeaderDuringRecord(): void {
+    const leader = this.#someLeader();
+    if (leader === undefined) return;
+    const copy = leader.copy();
+    this.#cut.clear();
+    this.#propose(leader, 1);
+    this.#settle();
+    this.#record();
+    this.#take(leader);
+    for (const id of this.#ids)
+      for (const link of [`${leader.id}>${id}`, `${id}>${leader.id}`]) this.#cut.add(link);
+    for (let round = 0; round < 4 * this.#options.electionTicks; round++) this.#passRound();
+    if (!this.#history.covers(copy, this.#members.values())) return;
+    this.#cut.clear();
+    this.#start(copy);
+  }
+
+  #start(copy: SimulatedMember): void {
+    const isChanging = this.#processes.some((member) => hasPendingChange(member));
+    if (isChanging) this.copyCounts.copiesDuringChange++;
+    this.copyCounts[this.#scenario === "restored" ? "restoredCopies" : "oldMachines"]++;
+    if (this.#scenario === "restored") this.#members.set(copy.id, copy);
+    this.#startedCopy = copy;
+    this.#beforeCopy = new Set(this.#messages);
+    this.#disks.push(copy);
+    copy.restart(0);
+    // A copy is most dangerous when the leader is gone, and another member has missed entries.
+    const others = this.#processes.filter(({ id }) => id !== copy.id);
+    if (this.#rng.below(2) === 0) this.#overthrow(others[this.#rng.below(others.length)]!);
   }
 
   #drop(at: number): void {
@@ -362,7 +438,7 @@ class RandomNetwork implements Surroundings {
         if (behind.has(from) || !oneWay) this.#cut.add(`${from}>${to}`);
       }
     }
-    for (const member of this.#members.values()) {
+    for (const member of this.#processes) {
       if (!member.running || behind.has(member.id)) continue;
       const ticks = member === challenger ? 2 * this.#options.electionTicks : this.#options.electionTicks;
       for (let i = 0; i < ticks; i++) member.raft.tick();
@@ -400,6 +476,7 @@ class RandomNetwork implements Surroundings {
     if (type === "add-learner" || (type === "add-voter" && (learners.length === 0 || rng.below(2) === 0)))
       memberId = BigInt(this.#ids.length + 1);
     if (memberId === undefined || (memberId > BigInt(membersMax) && type !== "remove")) return;
+    if (type === "remove" && voters.includes(memberId) && voters.length <= votersMin[this.#scenario]) return;
     const result = member.raft.proposeConfigurationChange({ type, memberId, context });
     if (result.ok && !this.#members.has(memberId)) this.#add(memberId, false);
     this.#watch(member);
@@ -409,18 +486,15 @@ class RandomNetwork implements Surroundings {
 
   heal(): void {
     this.#cut.clear();
-    for (const member of this.#members.values()) if (!member.running) member.restart(0);
+    if (this.#scenario === "all-restored") this.#restoreAll();
     const rounds = 60 * this.#options.electionTicks;
     for (let round = 0; round < rounds; round++) {
-      for (const member of this.#members.values()) {
-        member.raft.tick();
-        this.#watch(member);
-      }
-      this.#settle();
+      this.#passRound();
       // Progress is checked only after a while, because transfers and membership changes may still be under
       // way.
       if (round > 6 * this.#options.electionTicks && round % 8 === 0 && this.#hasConverged()) return;
     }
+    if (this.#needsForcedRecovery()) return;
     const states = [...this.#members.values()].map((m) => {
       const s = m.raft.status();
       const { voters, learners } = s.configuration;
@@ -431,6 +505,35 @@ class RandomNetwork implements Surroundings {
     throw new Error(`no progress after healing: ${states.join("; ")}`);
   }
 
+  #passRound(): void {
+    for (const member of this.#processes) {
+      // An outdated member exits, and its supervisor starts it again.
+      if (!member.running) member.restart(0);
+      member.raft.tick();
+      this.#watch(member);
+    }
+    this.#settle();
+  }
+
+  #restoreAll(): void {
+    this.#isJudged = false;
+    this.copyCounts.allRestored++;
+    this.#messages = [];
+    this.#lost = [];
+    for (const [id, member] of this.#members) this.#members.set(id, this.#copies.get(id) ?? member.copy());
+  }
+
+  /** One of two voters is outdated, and the other cannot rule out that a third has been added. */
+  #needsForcedRecovery(): boolean {
+    const copy = this.#startedCopy;
+    return this.#processes.some((member) => {
+      const { voters } = member.state.configuration;
+      const isPair =
+        copy !== undefined && voters.length === 2 && voters.includes(copy.id) && voters.includes(member.id);
+      return isPair && lacks(copy, member.state.receipts.get(copy.id)) && hasPendingChange(member);
+    });
+  }
+
   #settle(): void {
     for (let i = 0; i < 2_000; i++) {
       let busy = this.#messages.length > 0;
@@ -438,7 +541,7 @@ class RandomNetwork implements Surroundings {
         this.#deliver(this.#rng.below(this.#messages.length));
       for (const message of this.#lost.splice(0))
         this.#members.get(message.from)!.raft.reportSnapshot(message.to, false);
-      for (const member of this.#members.values()) {
+      for (const member of this.#processes.filter(({ running }) => running)) {
         if (this.#take(member)) busy = true;
         while (member.completeWrite()) busy = true;
         this.#watch(member);
@@ -457,20 +560,20 @@ class RandomNetwork implements Surroundings {
    * Proposes an entry on the leader with the highest term. Returns whether all members of its configuration apply it.
    */
   #hasConverged(): boolean {
-    const leader = [...this.#members.values()]
-      .filter((member) => member.raft.status().role === "leader")
-      .sort((a, b) => b.raft.status().term - a.raft.status().term)[0];
+    const leader = this.#leaders().sort((a, b) => b.raft.status().term - a.raft.status().term)[0];
     if (leader === undefined || !this.#propose(leader, 1)) return false;
     this.#read(leader);
     const reads = this.referee.counts.reads;
     this.#settle();
     const { configuration, commit, lastIndex } = leader.raft.status();
+    if (!this.#isJudged) return commit === lastIndex;
     if (commit !== lastIndex || this.referee.counts.reads <= reads) return false;
     for (const member of this.#members.values()) member.raft.tick();
     for (let i = 0; i < this.#options.heartbeatTicks; i++) leader.raft.tick();
     this.#settle();
     for (const id of [...configuration.voters, ...configuration.learners]) {
-      if (this.#members.get(id)!.state.applied < commit) return false;
+      const { isCopy, state } = this.#members.get(id)!;
+      if (!isCopy && state.applied < commit) return false;
     }
     const digests = new Set(
       [...configuration.voters, ...configuration.learners]
@@ -481,6 +584,10 @@ class RandomNetwork implements Surroundings {
     assert(digests.size <= 1, "states differ at the same index");
     return true;
   }
+}
+
+function hasPendingChange({ mirror, state }: SimulatedMember): boolean {
+  return mirror.entries.some(({ kind, index }) => kind === "configuration" && index > state.applied);
 }
 
 function range(count: number): MemberId[] {

@@ -1,9 +1,9 @@
 /**
- * Checks the rules R1–R9, R13 and R15 of `consensus/rules.md` during a simulation. It sees each member's status,
+ * Checks the rules R1–R9, R13, R15 and R18 of `consensus/rules.md` during a simulation. It sees each member's status,
  * Readys, messages and disk, and throws at the first step that breaks a rule.
  */
 import { assert } from "../../base/assert";
-import type { LogIndex, MemberId, Term } from "../../base/ids";
+import type { LogIndex, Term } from "../../base/ids";
 import { quorumHolds } from "../quorum";
 import type { Status } from "../raft";
 import type { ConfirmedRead, Entry, Message, Ready } from "../types";
@@ -15,7 +15,8 @@ interface GoldenEntry {
 }
 
 export class Referee {
-  readonly #members: ReadonlyMap<MemberId, SimulatedMember>;
+  /** Every disk that has been in use. A member has two if a copy has started. */
+  readonly #members: () => readonly SimulatedMember[];
   /** R1: maps each term to its leader's id and incarnation. */
   readonly #leaders = new Map<Term, string>();
   /** R3 (log matching): maps "index/term" to the entry's digest and the previous entry's term. */
@@ -26,7 +27,7 @@ export class Referee {
   readonly #digests = new Map<LogIndex, number>();
   /** R13: maps each read to the cluster's highest committed index at the time the read was requested. */
   readonly #reads = new Map<string, LogIndex>();
-  readonly #before = new Map<MemberId, { status: Status; incarnation: number }>();
+  readonly #before = new Map<SimulatedMember, { status: Status; incarnation: number }>();
   readonly counts = {
     elections: 0,
     committed: 0,
@@ -38,7 +39,7 @@ export class Referee {
     wanted: 0,
   };
 
-  constructor(members: ReadonlyMap<MemberId, SimulatedMember>, start: LogIndex, startDigest: number) {
+  constructor(members: () => readonly SimulatedMember[], start: LogIndex, startDigest: number) {
     this.#members = members;
     this.#goldenLast = start;
     this.#digests.set(start, startDigest);
@@ -51,9 +52,9 @@ export class Referee {
   /** Checks a member's current status. Call this after every call to `member.raft`. */
   observe(member: SimulatedMember): void {
     const status = member.raft.status();
-    const last = this.#before.get(member.id);
+    const last = this.#before.get(member);
     const before = last?.incarnation === member.incarnation ? last.status : undefined;
-    this.#before.set(member.id, { status, incarnation: member.incarnation });
+    this.#before.set(member, { status, incarnation: member.incarnation });
     assert(status.applied <= status.commit, `R15: applied ${status.applied} > commit ${status.commit}`);
     assert(status.commit <= status.lastIndex, `R15: commit ${status.commit} > last ${status.lastIndex}`);
     if (before !== undefined) {
@@ -65,7 +66,7 @@ export class Referee {
       status.configuration.voters.includes(member.id),
       `leader ${member.id} goes on although it was removed`,
     );
-    const name = `${member.id} (life ${member.incarnation})`;
+    const name = `${member.isCopy ? "the copy of " : ""}${member.id} (life ${member.incarnation})`;
     const known = this.#leaders.get(status.term);
     if (known === undefined) {
       this.#leaders.set(status.term, name);
@@ -102,10 +103,11 @@ export class Referee {
     const index = status.commit;
     const term = this.#termAt(member, status, index);
     assert(
-      quorumHolds(status.configuration.voters, (id) => {
-        const disk = this.#members.get(id)?.disk;
-        return disk !== undefined && (disk.start.index >= index || disk.term(index) === term);
-      }),
+      quorumHolds(status.configuration.voters, (voter) =>
+        this.#members().some(
+          ({ id, disk }) => id === voter && (disk.start.index >= index || disk.term(index) === term),
+        ),
+      ),
       `R8: ${index} was committed by ${member.id} in term ${status.term} without a quorum of disks`,
     );
     for (let at = this.#goldenLast + 1; at <= index; at++) {
@@ -162,9 +164,9 @@ export class Referee {
     assert(own === this.#digests.get(applied), `R5: state of ${member.id} at ${applied} has diverged`);
   }
 
-  /** Checks R7 and R8 when a message leaves a member. */
-  leaves(message: Message): void {
-    const { disk } = this.#members.get(message.from)!;
+  /** Checks R7, R8 and R18 when a message leaves a member. */
+  leaves(message: Message, { disk, isCopy }: SimulatedMember): void {
+    assert(isCopy || !("isOutdated" in message), `R18: the intact member ${message.from} votes as outdated`);
     const { term, vote } = disk.hardState;
     switch (message.kind) {
       case "vote":

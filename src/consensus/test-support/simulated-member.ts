@@ -14,18 +14,21 @@ import type {
   HardState,
   Message,
   Ready,
+  Receipts,
   SnapshotPosition,
 } from "../types";
+import { receiptsIn } from "./receipt-record";
 import { SimulatedLog } from "./simulated-log";
 
 /**
- * The replicated state, reduced to the last applied entry, a digest of all applied entries, and the members.
+ * The replicated state, reduced to the last applied entry, a digest of all applied entries, the members and their receipts.
  */
 export interface SimulatedState {
   readonly applied: LogIndex;
   readonly appliedTerm: Term;
   readonly digest: number;
   readonly configuration: Configuration;
+  readonly receipts: Receipts;
 }
 
 /** A pending disk write: a log batch with the messages to send after it, or the installation of a snapshot. */
@@ -41,7 +44,7 @@ type Write =
 
 /** What a member needs from the test around it. */
 export interface Surroundings {
-  send(message: Message): void;
+  send(message: Message, from: SimulatedMember): void;
   /** Called with every Ready, after its entries were added to `member.mirror`. */
   taken?(member: SimulatedMember, ready: Ready): void;
   applied?(member: SimulatedMember, entry: Entry): void;
@@ -57,7 +60,7 @@ export type MemberOptions = Omit<ConsensusOptions, "id" | "rng">;
 export class SimulatedMember {
   raft: Raft;
   /** The log on disk, which survives a crash. */
-  readonly disk: SimulatedLog;
+  disk: SimulatedLog;
   durableState: SimulatedState;
   /** The log as it will be once all writes are on disk. */
   mirror: SimulatedLog;
@@ -65,6 +68,7 @@ export class SimulatedMember {
   writes: Write[] = [];
   toApply: Entry[] = [];
   running = true;
+  isCopy = false;
   incarnation = 0;
   installing: SnapshotPosition | undefined;
   readonly #surroundings: Surroundings;
@@ -89,6 +93,7 @@ export class SimulatedMember {
       appliedTerm: start.term,
       digest: start.index === 0 ? 0 : 1,
       configuration,
+      receipts: new Map(),
     };
     this.state = this.durableState;
     this.raft = this.#build(0);
@@ -100,7 +105,7 @@ export class SimulatedMember {
     const commit = Math.max(hardState.commit, state.applied);
     const wanted = Math.min(commit + 1, disk.lastIndex) - extraTail;
     const tailFirst = Math.max(disk.start.index + 1, wanted);
-    return new Raft(
+    const raft = new Raft(
       { ...this.#options, id: this.id, rng: new SeededRng(this.#rng.below(2 ** 32)) },
       {
         hardState,
@@ -111,6 +116,27 @@ export class SimulatedMember {
         applied: state.applied,
       },
     );
+    raft.setReceipts(state.receipts);
+    return raft;
+  }
+
+  /** Returns a stopped member with a copy of this one's disk. */
+  copy(): SimulatedMember {
+    const { id, disk, durableState } = this;
+    const rng = new SeededRng(this.#rng.below(2 ** 32));
+    const copy = new SimulatedMember(
+      id,
+      this.#options,
+      durableState.configuration,
+      disk.start,
+      rng,
+      this.#surroundings,
+    );
+    copy.disk = disk.clone();
+    copy.durableState = durableState;
+    copy.running = false;
+    copy.isCopy = true;
+    return copy;
   }
 
   /** Takes a Ready, if there is one, and does everything that need not wait for the disk. */
@@ -132,7 +158,7 @@ export class SimulatedMember {
       assert(ready.sendAfterPersist.length === 0, "messages wait for nothing");
     }
     this.#surroundings.taken?.(this, ready);
-    for (const message of ready.sendNow) this.#surroundings.send(message);
+    for (const message of ready.sendNow) this.#surroundings.send(message, this);
     this.toApply.push(...ready.committed);
     for (const read of ready.reads) this.#surroundings.confirmed?.(this, read);
     if (ready.abandonedReads.length > 0) this.#surroundings.abandoned?.(this, ready.abandonedReads);
@@ -160,10 +186,11 @@ export class SimulatedMember {
       this.installing = undefined;
       const { applied, appliedTerm, configuration } = write.state;
       this.raft.snapshotInstalled({ index: applied, term: appliedTerm, configuration });
+      this.raft.setReceipts(write.state.receipts);
       return true;
     }
     this.disk.write(write.entries, write.hardState);
-    for (const message of write.messages) this.#surroundings.send(message);
+    for (const message of write.messages) this.#surroundings.send(message, this);
     if (write.completion !== undefined) this.raft.persisted(write.completion);
     return true;
   }
@@ -200,11 +227,14 @@ export class SimulatedMember {
     let { configuration } = this.state;
     if (entry.kind === "configuration")
       configuration = this.raft.applyConfiguration(decodeConfigurationChange(entry.data));
+    const recorded = receiptsIn(entry);
+    if (recorded !== undefined) this.raft.setReceipts(recorded);
     this.state = {
       applied: entry.index,
       appliedTerm: entry.term,
       digest: digest(this.state.digest, entry),
       configuration,
+      receipts: recorded ?? this.state.receipts,
     };
     this.raft.appliedTo(entry.index);
     this.#surroundings.applied?.(this, entry);

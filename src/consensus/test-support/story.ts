@@ -174,7 +174,7 @@ export class Story implements Surroundings {
     const voters = Array.from({ length: count }, (_, i) => BigInt(i + 1));
     const learners = (options.get("learners") ?? "").split(",").filter(Boolean).map(BigInt);
     this.#initial = { voters, learners };
-    this.#referee = new Referee(this.#members, 0, 0);
+    this.#referee = new Referee(() => [...this.#members.values()], 0, 0);
     for (const id of [...voters, ...learners]) this.#start(id, false);
   }
 
@@ -301,8 +301,8 @@ export class Story implements Surroundings {
 
   // Called by the members; see `Surroundings`.
 
-  send(message: Message): void {
-    this.#referee?.leaves(message);
+  send(message: Message, from: SimulatedMember): void {
+    this.#referee?.leaves(message, from);
     if (!this.#cut.has(`${message.from}>${message.to}`)) this.#messages.push(message);
     else {
       this.#tell(`lost: ${describe(message)}`);

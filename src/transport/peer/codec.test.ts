@@ -149,21 +149,23 @@ const arbitraries: Arbitraries = {
     body: data,
   }),
 };
+const fromOutdated: fc.Arbitrary<Message> = fc.record({
+  kind: fc.constantFrom("pre-vote-answer", "vote-answer"),
+  ...answer,
+  isOutdated: fc.constant(true),
+});
 const withReceipt = fc
   .tuple(
     fc.oneof(
       fc.record({ kind: fc.constantFrom("pre-vote", "vote"), ...vote }),
+      fc.record({ kind: fc.constantFrom("pre-vote-answer", "vote-answer"), ...answer }),
+      fromOutdated,
       arbitraries.heartbeat,
       arbitraries.snapshot,
     ),
     fc.record({ index: counter, term: counter }),
   )
   .map(([message, receipt]) => ({ ...message, receipt }));
-const fromOutdated: fc.Arbitrary<Message> = fc.record({
-  kind: fc.constantFrom("pre-vote-answer", "vote-answer"),
-  ...answer,
-  isOutdated: fc.constant(true),
-});
 const anyMessage: fc.Arbitrary<PeerMessage> = fc.oneof(
   ...Object.values(arbitraries),
   withReceipt,

@@ -63,6 +63,15 @@ const kinds = [
 type WireKind = (typeof kinds)[number];
 
 const kindNumbers: ReadonlyMap<WireKind, number> = new Map(kinds.map((kind, number) => [kind, number]));
+const voteAnswerKinds: readonly WireKind[] = ["pre-vote-answer", "vote-answer"];
+const kindsWithReceipt: readonly WireKind[] = [
+  "pre-vote",
+  "vote",
+  ...voteAnswerKinds,
+  "from-outdated",
+  "heartbeat",
+  "snapshot",
+];
 const refusalReasons = ["not-leader", "overloaded"] as const;
 const outcomes = ["ok", "refused", "failed"] as const;
 
@@ -143,7 +152,8 @@ function writePrefix(writer: ByteWriter, message: PeerMessage): void {
     writer.byte(kindNumbers.get("with-receipt")!);
     writer.varint(message.receipt.index);
     writer.varint(message.receipt.term);
-  } else if ("isOutdated" in message) writer.byte(kindNumbers.get("from-outdated")!);
+  }
+  if ("isOutdated" in message) writer.byte(kindNumbers.get("from-outdated")!);
 }
 
 function readKind(reader: ByteReader): WireKind {
@@ -154,10 +164,10 @@ function readKind(reader: ByteReader): WireKind {
 }
 
 /** Reads the message after a prefix, which must be of one of the `allowed` kinds. */
-function readPrefixed<K extends Message["kind"]>(reader: ByteReader, ...allowed: K[]): Fields<Of<K>> {
-  const kind = readKind(reader) as K;
+function readPrefixed(reader: ByteReader, allowed: readonly WireKind[]): Fields<PeerMessage> {
+  const kind = readKind(reader);
   if (!allowed.includes(kind)) throw new Malformed(`unexpected prefix before a message of type ${kind}`);
-  return readConsensus(reader, kind) as Fields<Of<K>>;
+  return readFields(reader, kind, undefined);
 }
 
 function writeHistory(writer: ByteWriter, { mark, agreedIndex }: SentHistory): void {
@@ -302,10 +312,10 @@ function readFields(reader: ByteReader, kind: WireKind, onRun: RunListener | und
     }
     case "with-receipt": {
       const receipt = { index: reader.varint(), term: reader.varint() };
-      return Object.assign(readPrefixed(reader, "pre-vote", "vote", "heartbeat", "snapshot"), { receipt });
+      return Object.assign(readPrefixed(reader, kindsWithReceipt), { receipt });
     }
     case "from-outdated":
-      return { ...readPrefixed(reader, "pre-vote-answer", "vote-answer"), isOutdated: true };
+      return Object.assign(readPrefixed(reader, voteAnswerKinds), { isOutdated: true });
     case "propose": {
       const term = reader.varint();
       const incarnation = reader.fixed64();

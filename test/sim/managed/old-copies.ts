@@ -17,7 +17,7 @@ export class OldCopies {
     this.#records.push({ index, text });
   }
 
-  /** A copy of a sole voter needs no election, so no receipt can stop it. `foreign-peers.ts` handles that case. */
+  /** A copy of a sole voter needs no election, so no receipt can stop it. `bootstrap/managed/foreign-peers.ts` handles that case. */
   mayBeSoleVoter({ durableCommit }: VolumeImage): boolean {
     return durableCommit < this.judge.soleVoterUntilIndex;
   }
