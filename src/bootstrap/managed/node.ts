@@ -4,9 +4,10 @@
  */
 import { join } from "node:path";
 import { Value } from "@sinclair/typebox/value";
+import { assert } from "../../base/assert";
 import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
-import { hexId, type MemberId } from "../../base/ids";
+import { hexId } from "../../base/ids";
 import { forcedFileName, RemovedMemberError } from "../../member/data-directory";
 import {
   clusterSizeMax,
@@ -48,6 +49,7 @@ import {
   waitingToJoin,
   wasRemoved,
 } from "./start-rules";
+import { Stages } from "./stage";
 import { Supervision } from "./supervision";
 import { removed } from "./supervision-rules";
 import { announceMs, Contacts, type PeerSurvey } from "./survey";
@@ -75,22 +77,14 @@ export class ManagedNode {
   readonly #strangerCheck: StrangerCheck;
   readonly #forming: Forming;
   readonly #joining: Joining;
+  readonly #stages = new Stages();
   #volumeState: Hello["volume"] = "unknown";
-  #member: Member | undefined;
-  /** The member whose log is on the volume, and why it cannot start. */
-  #memberId: MemberId | undefined;
-  #trouble: Trouble | undefined;
-  /** Set while the data is damaged but can still vote: when a leader was last seen. */
-  #sawLeaderAtMs: number | undefined;
-  /** Why the member must not start. It is not checked again, because a peer's restart would hide the cause. */
-  #refusal: Waiting | undefined;
   /** Set when the peers are first asked whether this member may be forced. */
   #forceCheck: { readonly end: LogEnd; readonly sinceMs: number } | undefined;
   /** A copy of the value in the volume's note, because the note cannot be written on a full disk. */
   #rivals: readonly string[] | undefined;
   /** Read once for each wait, because that scans the whole log. */
   #idleLog: Hello["idleLog"];
-  #mayServe = Promise.resolve(true);
   #waiting: Waiting | undefined;
   #isClosed = false;
   #wake = () => {};
@@ -120,12 +114,14 @@ export class ManagedNode {
   /** A start can take longer than the time for which empty volumes listen, and this may be the last copy of the data. */
   #announceWhileStarting(): void {
     if (this.#isClosed) return;
+    const { current: stage, memberId, trouble } = this.#stages;
+    const isCopy = stage.kind === "refused" && stage.refusal.reason === "duplicate";
     const isMember =
-      this.#memberId !== undefined &&
-      this.#trouble?.cause !== "removed" &&
-      this.#refusal?.reason !== "duplicate" &&
+      memberId !== undefined &&
+      trouble?.cause !== "removed" &&
+      !isCopy &&
       this.#waiting?.cause !== "unlisted-cluster";
-    if (this.#member === undefined && isMember)
+    if (stage.kind !== "running" && isMember)
       this.#contacts.announceTo(this.#contacts.others, this.#options.peerUrls[0]!);
     this.#io.clock.after(announceMs, () => this.#announceWhileStarting());
   }
@@ -135,9 +131,11 @@ export class ManagedNode {
     return this.#waiting;
   }
 
-  /** Await this after calling {@link supervise}. If it is false, that call ends, and no client may be served. */
+  /** Await this right after calling {@link supervise}. If it is false, that call ends, and no client may be served. */
   get mayServe(): Promise<boolean> {
-    return this.#mayServe;
+    const stage = this.#stages.current;
+    assert(stage.kind === "running", "no member is supervised");
+    return stage.mayServe;
   }
 
   /** Whether the member on the volume was created in managed mode. Its cluster cannot be under conversion then. */
@@ -149,7 +147,8 @@ export class ManagedNode {
   /** Answers the request of an authenticated peer, at any time. Rejects with a `PeerJsonError` if it is malformed. */
   async answer(body: Uint8Array): Promise<Uint8Array> {
     const request = decodeJson(RequestShape, body);
-    const member = this.#member?.stopping === false ? this.#member : undefined;
+    const stage = this.#stages.current;
+    const member = stage.kind === "running" && !stage.member.stopping ? stage.member : undefined;
     switch (request.kind) {
       case "hello":
         return encodeJson(this.#hello(member, request.memberId));
@@ -174,15 +173,19 @@ export class ManagedNode {
    */
   async prepare(): Promise<ManagedStart | undefined> {
     const { clock, rng } = this.#io;
-    this.#member = undefined;
+    const stages = this.#stages;
+    if (stages.current.kind === "stopped") stages.checkAgain();
     while (!this.#isClosed) {
       const outcome = await this.#attempt().catch((error: unknown) => this.#diskProblem(error));
       if (this.#isClosed) break;
       if (outcome === undefined) continue;
-      const isIdle = "reason" in outcome && this.#trouble === undefined && this.#rivals === undefined;
+      const isIdle = "reason" in outcome && stages.trouble === undefined && this.#rivals === undefined;
       this.#idleLog = isIdle ? (this.#idleLog ?? this.#readIdleLog()) : undefined;
       this.#report("reason" in outcome ? outcome : undefined);
-      if (!("reason" in outcome)) return outcome;
+      if (!("reason" in outcome)) {
+        stages.enter({ kind: "starting", memberId: stages.memberId });
+        return outcome;
+      }
       const isExpensive = outcome.reason === "disk" || outcome.cause === "restore-failed";
       await new Promise<void>((resolve) => {
         const cancel = clock.after((isExpensive ? slowRetryMs : retryMs) + rng.below(retryMs), resolve);
@@ -201,7 +204,8 @@ export class ManagedNode {
    */
   async failed(error: unknown, isDamage: boolean): Promise<boolean> {
     if (error instanceof RemovedMemberError) await this.#retire(removed);
-    else if (error instanceof NameTakenError) this.#refusal = { reason: "duplicate", message: error.message };
+    else if (error instanceof NameTakenError)
+      this.#stages.refuse({ reason: "duplicate", message: error.message });
     else if (isDamage) await this.#retire({ cause: "damaged", reason: messageOf(error) });
     else return false;
     return true;
@@ -210,9 +214,8 @@ export class ManagedNode {
   /** Call this before {@link prepare} if damage ended the previous process. The data may still be able to vote. */
   async foundDamageEarlier(identity: LogIdentity, reason: string): Promise<void> {
     await this.#adopt(identity);
-    if (this.#trouble !== undefined || this.#isForced()) return;
-    await this.#retire({ cause: "damaged", reason });
-    this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
+    if (this.#stages.trouble !== undefined || this.#isForced()) return;
+    await this.#retire({ cause: "damaged", reason }, { canVote: true });
   }
 
   /**
@@ -220,9 +223,9 @@ export class ManagedNode {
    * again. It resolves with undefined if the member stops for another reason.
    */
   async supervise(member: Member): Promise<Trouble | undefined> {
-    this.#member = member;
+    const { memberId } = this.#stages;
     const { promise, resolve: mayServe } = Promise.withResolvers<boolean>();
-    this.#mayServe = promise;
+    this.#stages.enter({ kind: "running", memberId, member, mayServe: promise });
     const supervision = new Supervision(
       member,
       this.#options,
@@ -232,12 +235,11 @@ export class ManagedNode {
       this.#incarnation,
     );
     const found = await supervision.run(mayServe);
-    this.#member = undefined;
+    this.#stages.enter({ kind: "stopped", memberId });
     if (found === undefined) return undefined;
     // The fence takes precedence, because a repair for any other cause would delete the data.
     const trouble = member.fence.reason === undefined ? found : diverged(member.fence.reason);
-    await this.#retire(trouble);
-    if (trouble.cause === "damaged") this.#sawLeaderAtMs = this.#io.clock.monotonicMs();
+    await this.#retire(trouble, { canVote: trouble.cause === "damaged" });
     return trouble;
   }
 
@@ -266,14 +268,14 @@ export class ManagedNode {
       incarnation: this.#incarnation,
       note,
       volumeState: this.#volumeState,
-      memberId: this.#memberId,
+      memberId: this.#stages.memberId,
       restoreSource: this.#io.restore?.source,
       restoredData: this.#forming.restoredData,
       idleLog: this.#idleLog,
       hasRivals: this.#rivals !== undefined,
       hasBegunForceCheck: this.#forceCheck !== undefined,
       waiting: this.#waiting,
-      trouble: this.#trouble,
+      trouble: this.#stages.trouble,
       cluster: member && clusterReportOf(member, note.fork?.id ?? "", about),
     };
     return helloOf(facts, this.#options);
@@ -282,7 +284,8 @@ export class ManagedNode {
   /** Takes one step. Resolves with undefined if the next one can follow at once. */
   async #attempt(): Promise<ManagedStart | Waiting | undefined> {
     const volume = this.#volume;
-    if (this.#refusal !== undefined) return this.#refusal;
+    const stage = this.#stages.current;
+    if (stage.kind === "refused") return stage.refusal;
     await this.#joining.finishSettingAside();
     const isEmpty = volume.isEmpty();
     if (isEmpty) await volume.store(volume.note);
@@ -293,16 +296,21 @@ export class ManagedNode {
     return hasLog ? this.#attemptWithLog() : this.#attemptWithoutLog(isEmpty);
   }
 
-  /** If the original of this data is found, returns the refusal, and keeps it for later attempts. */
-  #refuseIfCopy(found: PeerSurvey): Waiting | undefined {
-    return (this.#refusal = copyRefusal(this.#volume.note, this.#incarnation, found));
+  /** Returns `refusal`, and keeps it for all later attempts if there is one. */
+  #refuseIf(refusal: Waiting | undefined): Waiting | undefined {
+    if (refusal !== undefined) this.#stages.refuse(refusal);
+    return refusal;
+  }
+
+  #copyRefusal(found: PeerSurvey): Waiting | undefined {
+    return copyRefusal(this.#volume.note, this.#incarnation, found);
   }
 
   async #attemptWithLog(): Promise<ManagedStart | Waiting | undefined> {
     const identity = this.#volume.logIdentity();
-    if (identity !== undefined && identity.memberId !== this.#memberId) await this.#adopt(identity);
+    if (identity !== undefined && identity.memberId !== this.#stages.memberId) await this.#adopt(identity);
     // If the log's member id is unreadable, `#adopt` was skipped, so read the recorded failure from `managed.json` here.
-    const trouble = this.#trouble ?? (identity === undefined ? this.#volume.note.retired : undefined);
+    const trouble = this.#stages.trouble ?? (identity === undefined ? this.#volume.note.retired : undefined);
     if (trouble === undefined) return this.#checkBeforeStart(identity);
     const step = stepWithUnusableData(trouble, this.#isForced());
     return step.kind === "wait" ? step.waiting : this.#find(step.reason);
@@ -336,7 +344,7 @@ export class ManagedNode {
   /** Started as it is, a restore for a cluster of one would become a separate cluster on each machine. */
   #findRestoredData(): string | undefined {
     const volume = this.#volume;
-    if (this.#memberId !== undefined || this.#options.size === 1 || this.#isForced()) return undefined;
+    if (this.#stages.memberId !== undefined || this.#options.size === 1 || this.#isForced()) return undefined;
     const { founded, volumeId, member, wasAdmitted } = volume.note;
     const id = volume.logIdentity()?.memberId;
     if (id === undefined || (wasAdmitted === true && member?.memberId === hexId(id))) return undefined;
@@ -376,9 +384,12 @@ export class ManagedNode {
     const { volumeId, founded, member, retired, rivals } = this.#volume.note;
     const isKnown =
       member?.memberId === hexId(identity.memberId) && member.clusterId === hexId(identity.clusterId);
-    this.#memberId = identity.memberId;
-    this.#sawLeaderAtMs = this.#contacts.members = undefined;
-    this.#trouble = isKnown && !this.#isForced() ? retired : undefined;
+    const { memberId } = identity;
+    const trouble = isKnown && !this.#isForced() ? retired : undefined;
+    this.#stages.enter(
+      trouble === undefined ? { kind: "checking", memberId } : { kind: "unusable", memberId, trouble },
+    );
+    this.#contacts.members = undefined;
     this.#rivals = isKnown && rivals?.peers === this.#options.peers ? rivals.names : undefined;
     if (isKnown) return;
     // The log is of a founder, of a member from before managed mode, or was put here by an operator.
@@ -408,7 +419,7 @@ export class ManagedNode {
     const found = await this.#contacts.survey(this.#startCheckTimeoutMs(), memberId);
     const hellos = this.#othersIn(found);
     const obstacle =
-      this.#refuseIfCopy(found) ??
+      this.#refuseIf(this.#copyRefusal(found)) ??
       (await this.#strangerObstacle(found)) ??
       (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
@@ -456,8 +467,8 @@ export class ManagedNode {
     const waitedMs = clock.monotonicMs() - sinceMs;
     const found = await this.#contacts.survey(surveyTimeoutMs);
     const others = this.#othersIn(found);
-    this.#refusal = this.#refuseIfCopy(found) ?? forceRefusal(clusterId, end, found, name);
-    const waiting = this.#refusal ?? forceDelay(found, others, waitedMs);
+    const refusal = this.#copyRefusal(found) ?? forceRefusal(clusterId, end, found, name);
+    const waiting = this.#refuseIf(refusal) ?? forceDelay(found, others, waitedMs);
     if (waiting !== undefined) return waiting;
     const {
       retired: _retired,
@@ -481,19 +492,19 @@ export class ManagedNode {
     const found = await this.#contacts.survey(surveyTimeoutMs, this.#volume.note.member?.memberId);
     if (this.#isClosed || (isEmpty && (await this.#forming.follow(found)))) return undefined;
     // Peers may not have responded in time at startup, and a repaired copy would replace its original during an outage.
-    const refusal = this.#refuseIfCopy(found);
+    const refusal = this.#refuseIf(this.#copyRefusal(found));
     if (refusal !== undefined) return refusal;
     if (this.#shouldReturnToVote(found)) {
-      this.#trouble = this.#sawLeaderAtMs = undefined;
+      this.#stages.checkAgain();
       return undefined;
     }
     if (!hasRunningMember(found)) {
       if (isEmpty) return this.#forming.advance(found);
-      return waitingToJoin(reason, noClusterFound(found, this.#trouble));
+      return waitingToJoin(reason, noClusterFound(found, this.#stages.trouble));
     }
     const stranger = await this.#strangerObstacle(found);
     if (stranger !== undefined) return stranger;
-    const causes = new Set([this.#trouble?.cause, this.#volume.note.retired?.cause]);
+    const causes = new Set([this.#stages.trouble?.cause, this.#volume.note.retired?.cause]);
     const waiting = await this.#joining.advance(found, {
       reason,
       hasDiverged: causes.has("diverged"),
@@ -503,10 +514,12 @@ export class ManagedNode {
   }
 
   #shouldReturnToVote({ answers }: PeerSurvey): boolean {
-    if (this.#sawLeaderAtMs === undefined) return false;
+    const stage = this.#stages.current;
+    if (stage.kind !== "standing-by") return false;
     const nowMs = this.#io.clock.monotonicMs();
-    if ([...answers.values()].some(({ cluster }) => cluster?.isLeader)) this.#sawLeaderAtMs = nowMs;
-    return nowMs - this.#sawLeaderAtMs >= returnToVoteMs;
+    const hasLeader = [...answers.values()].some(({ cluster }) => cluster?.isLeader);
+    if (hasLeader) this.#stages.enter({ ...stage, sawLeaderAtMs: nowMs });
+    return !hasLeader && nowMs - stage.sawLeaderAtMs >= returnToVoteMs;
   }
 
   /** Creates the first state of a founder. */
@@ -542,7 +555,7 @@ export class ManagedNode {
     return undefined;
   }
 
-  async #retire({ cause, reason: text, rivals = [] }: Trouble): Promise<void> {
+  async #retire({ cause, reason: text, rivals = [] }: Trouble, { canVote = false } = {}): Promise<void> {
     if (cause === "foreign") {
       this.#rivals = rivals;
       return this.#storeIfPossible({
@@ -552,8 +565,12 @@ export class ManagedNode {
     }
     // The later sentences of an error explain a repair by hand.
     const reason = text.split(/\. (?=[A-Z])/, 1)[0]!;
-    this.#trouble = { cause, reason };
-    this.#sawLeaderAtMs = undefined;
+    const data = { memberId: this.#stages.memberId, trouble: { cause, reason } };
+    this.#stages.enter(
+      canVote
+        ? { kind: "standing-by", ...data, sawLeaderAtMs: this.#io.clock.monotonicMs() }
+        : { kind: "unusable", ...data },
+    );
     this.#io.log("warn", "managed mode: this member's data cannot be used", { cause, reason });
     if (cause !== "damaged")
       await this.#storeIfPossible({ ...this.#volume.note, retired: { cause, reason } });
