@@ -905,7 +905,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     managed: true,
     patches: [
       {
-        file: "src/bootstrap/managed/node.ts",
+        file: "src/bootstrap/managed/forced-recovery.ts",
         find: "forceRefusal(clusterId, end, found, name);",
         replace:
           "forceRefusal(clusterId, end, { ...found, answers: new Map([...found.answers].filter(([url]) => found.discovered.includes(url))) }, name);",

@@ -1,6 +1,10 @@
 /** How empty volumes, or identically restored ones, agree to form one cluster. `forming-rules.ts` has the decisions. */
 import { messageOf } from "../../base/errors";
+import { hexId } from "../../base/ids";
+import { keepData } from "../../base/text/keep-data";
 import type { Waiting } from "../../member/managed/protocol";
+import { removeJoinPlan } from "../../member/membership/join-plan";
+import { createLog } from "../../storage/wal/open-log";
 import {
   areSameFounders,
   formationToFollow,
@@ -12,12 +16,12 @@ import {
   proposedRestore,
 } from "./forming-rules";
 import type { NodeIo, NodeOptions, RestoreProgress } from "./io";
-import type { Formation, Founder } from "./messages";
-import { offlineSource } from "./restored-data";
+import { type Formation, type Founder, foundingFor } from "./messages";
+import { foundRestored, offlineSource, restoredDataOf } from "./restored-data";
 import type { Contacts, PeerSurvey } from "./survey";
 import type { Volume } from "./volume";
 
-export const restoreFailure = (source: string, error: unknown): Waiting => ({
+const restoreFailure = (source: string, error: unknown): Waiting => ({
   reason: "restore",
   cause: "restore-failed",
   message: `cannot restore from ${source}: ${messageOf(error)}`,
@@ -63,6 +67,39 @@ export class Forming {
     const step = nextFormingStep(note, await this.#wanted(survey), survey);
     if (step.note !== undefined) await this.volume.store(step.note);
     return step.waiting;
+  }
+
+  /** Creates the first state of a founder. */
+  async found(formation: Formation): Promise<Waiting | undefined> {
+    const { disk, restore: hook } = this.io;
+    const { dataDirectory, logSegmentBytes: segmentBytes } = this.options;
+    const { note, logDirectory: directory } = this.volume;
+    const founding = foundingFor(formation, note.volumeId);
+    const { identity, first } = founding;
+    const { restore } = formation;
+    const restoredData = restoredDataOf(formation);
+    removeJoinPlan(dataDirectory, disk);
+    if (restoredData !== undefined) {
+      const message = `the restored database in ${dataDirectory} is missing or has changed; empty the data directory and any --wal-dir. ${keepData}`;
+      if (!(await foundRestored(restoredData, founding, this.volume, this.io)))
+        return { reason: "configuration", message };
+    } else if (restore === undefined)
+      await (await createLog({ directory, disk, identity, first, segmentBytes })).close();
+    else {
+      try {
+        if (hook?.source !== restore.source)
+          throw new Error("the initial members agreed to restore from this source; set --restore-from again");
+        await hook.build(restore.point, founding, this.restoreProgress);
+      } catch (error) {
+        return restoreFailure(restore.source, error);
+      }
+    }
+    const members = formation.founders.map(({ name }) => name).sort();
+    this.io.log("info", "managed mode: formed a new cluster", {
+      clusterId: hexId(identity.clusterId),
+      members,
+    });
+    return undefined;
   }
 
   /** The formation that this volume would promise now. */

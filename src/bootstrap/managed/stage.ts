@@ -19,7 +19,7 @@ export type Stage = Readonly<
   | { kind: "stopped"; memberId: LastSeenId }
   /** The data is damaged, but can still vote. The process asks for a repair, and starts again if the others lose their leader. */
   | { kind: "standing-by"; memberId: LastSeenId; trouble: Trouble; sawLeaderAtMs: number }
-  /** The member must not run again. The process asks to join under a new id. */
+  /** The member cannot run with this data. The process asks to join under a new id. */
   | { kind: "unusable"; memberId: LastSeenId; trouble: Trouble }
   /** Nothing may start or join. It keeps the trouble of the previous stage, which limits what the peers are told. */
   | { kind: "refused"; memberId: LastSeenId; trouble: Trouble | undefined; refusal: Waiting }

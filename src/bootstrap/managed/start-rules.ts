@@ -1,6 +1,6 @@
 /**
- * Decides what a managed process does with its volume before a member runs. `node.ts` reads the volume, asks the peers,
- * and acts. The volume's note is the file `managed.json`. There are three cases:
+ * Decides what a managed process does with its volume before a member runs. `preparation.ts` reads the volume, asks the
+ * peers, and acts. The volume's note is the file `managed.json`. There are three cases:
  *
  * - A volume without a Raft log is handled by {@link stepWithoutLog}.
  * - A volume whose member is damaged, diverged, rolled back or removed is handled by {@link stepWithUnusableData}.

@@ -9,6 +9,7 @@ import type { NodeIo, NodeOptions } from "./io";
 import { type Hello, HelloShape, type ManagedRequest } from "./messages";
 import type { Volume, VolumeNote } from "./volume";
 
+export const surveyTimeoutMs = 3_000;
 /** More addresses than this are a mistake in `--peers`. */
 const urlsMax = 128;
 /** A member that has said that its cluster exists is believed, and asked, for this long. */
@@ -169,6 +170,11 @@ export async function ask<Shape extends TSchema>(
     shape,
     await within(io.clock, timeoutMs, io.request(url, encodeJson(request), timeoutMs)),
   );
+}
+
+/** The answers of all processes but the one with this incarnation. */
+export function othersIn({ answers }: PeerSurvey, incarnation: string): Hello[] {
+  return [...answers.values()].filter((hello) => hello.incarnation !== incarnation);
 }
 
 /** Undefined if discovery worked and all peers answered. */
