@@ -3,6 +3,7 @@
  * implementations. The last ones are mistakes that Keelson's own design makes easy.
  */
 import { savesIndex, type SimulationOptions } from "./options";
+import { receiptMistakes } from "./planted-receipts";
 import { schedulingOf } from "./scheduling";
 
 export interface PlantedBug {
@@ -46,6 +47,12 @@ function encrypts({ faults }: SimulationOptions): boolean {
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
+  ...receiptMistakes.flatMap(({ seed = 1, ...mistake }) => ({
+    ...mistake,
+    seed,
+    seconds: 60,
+    managed: true,
+  })),
   {
     name: "answer-before-sync",
     what: "votes and acknowledgements leave before the batch that they speak of is on disk",

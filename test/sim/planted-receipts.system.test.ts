@@ -20,5 +20,4 @@ test.each(receiptMistakes.map(({ name, networkSeed }) => [name, networkSeed] as 
     await using child = Bun.spawn([process.execPath, "--eval", script], { cwd: import.meta.dir });
     expect(await new Response(child.stdout).text()).toMatch(/^(?:R\d+: |no progress after healing)/);
   },
-  120_000,
 );

@@ -18,18 +18,21 @@ export const receiptMistakes: readonly ReceiptMistake[] = [
   {
     name: "no-receipts",
     what: "the recorded receipts have no effect",
+    seed: 19,
     networkSeed: 1,
     patches: [inConsensus("raft", "this.#core.receipts = receipts;", "")],
   },
   {
     name: "votes-unchecked",
     what: "an outdated vote counts like any other",
+    seed: 19,
     networkSeed: 42,
     patches: [inConsensus("candidate", 'isOutdated === true ? "outdated" : "granted"', '"granted"')],
   },
   {
     name: "leader-forgets",
     what: "a new leader lets an outdated member catch up",
+    seed: 2,
     networkSeed: 1,
     patches: [inConsensus("receipts", "leadership?.honorsReceipts !== true", "true")],
   },
@@ -54,6 +57,7 @@ export const receiptMistakes: readonly ReceiptMistake[] = [
   {
     name: "reads-unchecked",
     what: "an outdated member answers heartbeats, which confirm reads",
+    seed: 2,
     networkSeed: 1,
     patches: [
       inConsensus(
@@ -66,12 +70,14 @@ export const receiptMistakes: readonly ReceiptMistake[] = [
   {
     name: "receipts-void-if-all-vote",
     what: "a leader ignores the receipts although it had a majority without the outdated votes",
+    seed: 2,
     networkSeed: 4,
     patches: [inConsensus("candidate", "honorsReceipts: hasMajority", "honorsReceipts: !isUnanimous(core)")],
   },
   {
     name: "receipt-is-commit",
     what: "a follower gets a receipt for committed entries that it has not acknowledged",
+    seed: 1,
     networkSeed: 4,
     patches: [inConsensus("receipts", "follower === undefined ? entryAt", "true ? entryAt")],
   },
@@ -90,6 +96,7 @@ export const receiptMistakes: readonly ReceiptMistake[] = [
   {
     name: "snapshot-to-outdated-member",
     what: "an outdated member catches up by a snapshot",
+    seed: 47,
     networkSeed: 1,
     patches: [
       inConsensus("leader", "const receipt = newestReceipt(core, follower);", "const receipt = undefined;"),

@@ -449,8 +449,12 @@ export class ManagedFaults {
     const { clock, judge } = simulation;
     const others = this.#present().filter((other) => other !== machine && judge.isVoter(other));
     const moment = this.#momentOf(image);
+    const restore = () => {
+      machine.replaceVolume(image);
+      simulation.oldCopies.started(machine, image);
+    };
     if (this.#rng.below(3) === 0) {
-      this.#harm(machine, () => machine.replaceVolume(image));
+      this.#harm(machine, restore);
       return `by receipts${moment}`;
     }
     // The largest minority misses some writes. After a power failure, it starts first, together with the copy.
@@ -463,7 +467,7 @@ export class ManagedFaults {
         return;
       for (const other of others.slice(lagging.length))
         simulation.restart(other, true, 4_000 + this.#rng.below(6_000));
-      this.#harm(machine, () => machine.replaceVolume(image), this.#rng.below(1_000));
+      this.#harm(machine, restore, this.#rng.below(1_000));
     });
     return `by receipts, with a power failure${moment}`;
   }

@@ -1,12 +1,17 @@
 /** Knows when the cluster must recognize an old copy of a volume, from the committed log and the disks. */
 import type { LogIndex, MemberId } from "../../../src/base/ids";
 import { endsBefore } from "../../../src/member/membership/receipts";
+import type { PeerMessage } from "../../../src/member/requests/peer-message";
 import { receiptsKind } from "../../../src/state/receipts-record";
+import type { SimulatedHost } from "../host";
+import { claim } from "../violation";
 import type { ManagedJudge } from "./judge";
 import type { Machine, VolumeImage } from "./machine";
 
 export class OldCopies {
   readonly #records: { readonly index: LogIndex; readonly text: string }[] = [];
+  /** The hosts that have an old copy which the guarantee covers, with the id in that copy. */
+  readonly #started = new Map<SimulatedHost, MemberId>();
 
   constructor(
     private readonly judge: ManagedJudge,
@@ -15,6 +20,21 @@ export class OldCopies {
 
   recorded(index: LogIndex, text: string): void {
     this.#records.push({ index, text });
+  }
+
+  started({ host }: Machine, { last }: VolumeImage): void {
+    this.#started.set(host, last!.id);
+  }
+
+  /** R18: an old copy confirms no read and acknowledges no entry. Of two voters, it may catch up after an election. */
+  checkMessage(host: SimulatedHost, message: PeerMessage): void {
+    if (this.judge.voters < 3) this.#started.clear();
+    const counts =
+      message.kind === "heartbeat-answer" || (message.kind === "append-answer" && message.accepted);
+    claim(
+      !counts || this.#started.get(host) !== message.from,
+      () => `R18: the old copy on ${host.name} takes part: it sends ${message.kind}`,
+    );
   }
 
   /** A copy of a sole voter needs no election, so no receipt can stop it. `bootstrap/managed/foreign-peers.ts` handles that case. */

@@ -91,7 +91,11 @@ export class ManagedSimulation {
     this.#rng = new SeededRng(options.seed).fork(1);
     this.#referee = this.#newReferee();
     const links = new Links(this.clock, this.#rng.fork(2), options.link, {
-      leaves: (message) => this.#checked(() => this.#referee.leaves(this.#current!, message)),
+      leaves: (message) =>
+        this.#checked(() => {
+          this.#referee.leaves(this.#current!, message);
+          this.oldCopies.checkMessage(this.#current!, message);
+        }),
       arrives() {},
       arrived() {},
     });
