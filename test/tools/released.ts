@@ -15,9 +15,12 @@ export const releases = {
   "0.4.0": { commit: "4649ff37ce6fa2b68f40b966fdffd7e0a7c1c983", featureLevel: 6 },
   "0.5.0": { commit: "fda4b5c3255ec344dd33948459daf02622d746a5", featureLevel: 7 },
   "0.6.0": { commit: "1c96265cc9e7ebdd7acf175652d6b63d66c0d663", featureLevel: 7 },
+  "0.7.0": { commit: "33e8e6d277e5aa65ce7a7f9faafe45bb39636ee4", featureLevel: 8 },
 } as const;
 
 export type Release = keyof typeof releases;
+
+export const lastRelease = (Object.keys(releases) as Release[]).at(-1)!;
 
 /** Releases to test upgrades from: only the latest in CI, and all of them in `npm run test:full`. */
 export const testedReleases = (Object.keys(releases) as Release[]).slice(isFullLevel ? 0 : -1);
