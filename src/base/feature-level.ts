@@ -135,16 +135,37 @@ export const guardedFormat = 3;
 export const newestLevel = 9;
 
 /**
+ * The lowest value of `--hold-feature-level`. Lower levels lack parts of authentication, managed mode and the setup file,
+ * without which a new cluster may never serve.
+ */
+export const heldLevelMin = 7;
+
+/** What waits while a lower level is held. Every level above `heldLevelMin` needs an entry. */
+export const featuresByLevel: ReadonlyMap<number, string> = new Map([
+  [standbyLevel, "running as a standby cluster"],
+  [receiptsLevel, "detection of old copies of a member's disk"],
+]);
+
+/**
  * The feature levels that a member can work with: from its cluster's current level to the newest it knows.
  */
 export interface FeatureLevels {
   readonly oldest: number;
+  /** The leader raises the cluster's level no higher. */
   readonly newest: number;
+  /** The newest level of the member's release. Present only if `--hold-feature-level` may keep `newest` below it. */
+  readonly supported?: number;
+}
+
+/** A hold never lowers a level. Returns the levels of a member whose cluster is known to have reached `level`. */
+export function levelsAt(level: number, levels: FeatureLevels): FeatureLevels {
+  const { newest, supported = newest } = levels;
+  return { ...levels, newest: Math.min(supported, Math.max(newest, level)) };
 }
 
 /** The newest level that both members can use. Undefined if their ranges of levels do not overlap. */
 export function commonLevel(a: FeatureLevels, b: FeatureLevels): number | undefined {
-  const newest = Math.min(a.newest, b.newest);
+  const newest = Math.min(a.supported ?? a.newest, b.supported ?? b.newest);
   return newest >= Math.max(a.oldest, b.oldest) ? newest : undefined;
 }
 

@@ -216,6 +216,7 @@ export function buildOptions(
     strictReconfigurationCheck: values["strict-reconfig-check"],
     preVote: values["pre-vote"],
     leaderPriority: priorityOf(values["leader-priority"], values.name),
+    heldLevel: values["hold-feature-level"],
     learnersMax: values["max-learners"],
     heartbeatIntervalMs,
     electionTimeoutMs,

@@ -3,6 +3,7 @@
  * compatibility list all use it. Names and defaults are those of etcd 3.6.
  */
 import { isIP } from "node:net";
+import { heldLevelMin } from "../base/feature-level";
 import { parseDurationMs } from "../base/text/duration";
 import { keepDefault } from "./backups/schedule";
 import { authToken } from "./auth-token";
@@ -85,6 +86,23 @@ export const memberName = custom("text", (value) => {
   }
   return value;
 });
+
+/** A level above the newest is accepted, because it is that of a later release, which may have been rolled back. */
+const heldLevel = custom(
+  "level",
+  (value) => {
+    if (!/^\d{1,6}$/.test(value))
+      throw new BadValue(`"${value}" is not a feature level; use the number that keelson status shows`);
+    const level = Number(value);
+    if (level === 0) return undefined;
+    if (level < heldLevelMin)
+      throw new BadValue(
+        `level ${level} cannot be held; use ${heldLevelMin} or higher, or remove the setting`,
+      );
+    return level;
+  },
+  true,
+);
 
 const directory = custom("directory", (value) => {
   if (value.includes("\0")) throw new BadValue("the path must not contain a NUL byte");
@@ -575,6 +593,11 @@ const flags = {
     "0",
     "leader priority; leadership is transferred to the healthy voting member with the highest value",
   ),
+  "hold-feature-level": clustering(
+    heldLevel,
+    "0",
+    "do not raise the feature level above this, so that an upgrade can be rolled back; 0 disables the hold",
+  ),
   "pre-vote": clustering(
     boolean,
     "true",
@@ -996,6 +1019,7 @@ const otherOwnFlags: ReadonlySet<FlagName> = new Set<FlagName>([
   "compression",
   "fair-scheduling",
   "force-new-cluster-on",
+  "hold-feature-level",
   "http-client-cert-auth",
   "insecure-skip-tls-verify",
   "key",

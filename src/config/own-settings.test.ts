@@ -43,6 +43,7 @@ const samples: Readonly<Record<string, readonly [value: string, required?: Given
   "insecure-skip-tls-verify": ["true", joining],
   "wait-cluster-ready-timeout": ["9s"],
   "leader-priority": ["7"],
+  "hold-feature-level": ["8"],
   "encryption-kms-endpoint": ["unix:///b"],
   "encryption-old-kms-endpoint": ["unix:///b"],
   "encryption-kms-poll-interval": ["9s"],

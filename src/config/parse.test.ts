@@ -71,6 +71,7 @@ test("by default, a member uses etcd's ports and defaults, and stores data in <n
     strictReconfigurationCheck: true,
     preVote: true,
     leaderPriority: 0,
+    heldLevel: undefined,
     learnersMax: 1,
     heartbeatIntervalMs: 100,
     electionTimeoutMs: 1000,

@@ -232,6 +232,8 @@ export interface ServerOptions {
   readonly strictReconfigurationCheck: boolean;
   readonly preVote: boolean;
   readonly leaderPriority: number;
+  /** Undefined unless the feature level is held. */
+  readonly heldLevel: number | undefined;
   readonly learnersMax: number;
 
   readonly heartbeatIntervalMs: number;

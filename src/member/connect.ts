@@ -1,12 +1,11 @@
 /** Connects a member to the peer transport. The transport gets the member's identity and its message handlers. */
-import { newestLevel } from "../base/feature-level";
 import { LostEntriesError } from "../consensus/lost-entries";
 import type { BriefStatus } from "../consensus/raft";
 import { type ClusterId, hexId, noMember } from "../base/ids";
 import type { ManagedCluster } from "./managed/managed-cluster";
 import { predatesMove } from "./managed/moves";
 import { foundingTerm } from "./membership/bootstrap";
-import type { MemberOptions } from "./options";
+import { type LevelOptions, ownLevels } from "./membership/held-level";
 import type { PeerDirectory } from "./membership/peer-directory";
 import { endsBefore, type RecordedReceipts } from "./membership/receipts";
 import type { PeerMessage } from "./requests/peer-message";
@@ -20,7 +19,7 @@ import type { FromMember } from "./parts";
 /** What the transport needs from its member. */
 export interface ConnectedMember extends FromMember<"id" | "view"> {
   readonly clusterId: ClusterId;
-  readonly options: Pick<MemberOptions, "newestLevel">;
+  readonly options: LevelOptions;
   readonly state: Pick<StateMachine, "featureLevel" | "cluster">;
   readonly storage: {
     readonly transfers: { readonly sender: Pick<PeerHandler, "readPiece"> };
@@ -80,7 +79,7 @@ export function connect(
       peerUrls: () => state.cluster.members().find(({ ID }) => ID === memberId)?.peerURLs ?? [],
       isFresh,
       logEnd,
-      levels: () => ({ oldest: state.featureLevel, newest: member.options.newestLevel ?? newestLevel }),
+      levels: () => ownLevels(member.options, state.featureLevel),
     },
     {
       compressor: opened.compressor,

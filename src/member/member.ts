@@ -4,7 +4,7 @@
  * through the member.
  */
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
-import { authRetryLevel, newestLevel } from "../base/feature-level";
+import { authRetryLevel } from "../base/feature-level";
 import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
 import { type ApplyBacklogTime, waitIn } from "../base/trace";
@@ -31,6 +31,7 @@ import { openMemberData } from "./data-directory";
 import { Headers } from "./headers";
 import type { Lessor } from "./leases/lessor";
 import type { ManagedCluster } from "./managed/managed-cluster";
+import { ownLevels } from "./membership/held-level";
 import type { LeaderPriority } from "./membership/leader-priority";
 import type { ViewReader } from "./membership/cluster-view";
 import { isPublished, isSeeded, publish, publishOnStart } from "./membership/publication";
@@ -322,7 +323,7 @@ export class Member {
 
   /**
    * Resolves with true once the cluster has reached this feature level. Resolves with false if a member's release is
-   * too old for the level, or if `levelTimeoutMs` passes first.
+   * too old for the level, if a member holds a lower one, or if `levelTimeoutMs` passes first.
    */
   async reachesLevel(level: number): Promise<boolean> {
     const untilMs = this.monotonicMs() + levelTimeoutMs;
@@ -339,9 +340,10 @@ export class Member {
   get log(): Pick<DurableLog, "firstIndex" | "read" | "sizeBytes"> {
     return this.#core.opened.log;
   }
-  /** The newest feature level that a member's release supports. Undefined if that member is not connected. */
+  /** The newest feature level that a member's release and its hold allow. Undefined if that member is not connected. */
   newestLevelOf(id: MemberId): number | undefined {
-    return id === this.id ? (this.options.newestLevel ?? newestLevel) : this.#core.peers.newestLevel(id);
+    if (id !== this.id) return this.#core.peers.newestLevel(id);
+    return ownLevels(this.options, this.state.featureLevel).newest;
   }
   /** One sentence for each background job that is not advancing, with the reason. */
   pausedJobs(): string[] {

@@ -111,6 +111,8 @@ export interface MemberOptions {
    * members of other releases.
    */
   readonly newestLevel?: number;
+  /** The cluster's feature level does not rise above this (`--hold-feature-level`). */
+  readonly heldLevel?: number | undefined;
   /** Receives events about the member's work, for metrics. */
   readonly observer?: WorkObserver;
   /** Overrides of internal limits, so that tests can reach them with little data. */

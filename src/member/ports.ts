@@ -108,7 +108,8 @@ export interface Peers {
   /** When the peer `id` became active, as a monotonic time. Undefined while no messages arrive from that peer. */
   activeSinceMs(id: MemberId): number | undefined;
   /**
-   * The newest feature level that the peer `id` announced in its handshake. Undefined while no messages come from it.
+   * The newest feature level that the peer `id` announced in its handshake, which is limited by its release and by
+   * `--hold-feature-level`. Undefined while no messages come from it.
    */
   newestLevel(id: MemberId): number | undefined;
   /** Whether all addresses of the peer `id` refuse connections, which means that no process listens there. */

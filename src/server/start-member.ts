@@ -61,6 +61,7 @@ export async function startMember(
       electionTimeoutMs: options.electionTimeoutMs,
       preVote: options.preVote,
       leaderPriority: options.leaderPriority,
+      heldLevel: options.heldLevel,
       requestBytesMax: options.requestBytesMax,
       quotaBytes: options.quotaBytes ?? -1,
       quotaCompactionKeepMs: options.quotaCompactionKeepMs,

@@ -88,8 +88,8 @@ export class Cluster {
   }
 
   /** Starts a new member that has been added to the cluster before, with its join plan. */
-  join(name: string, joining: JoinPlan): Node {
-    const node = this.#addNode(name, { joining, initialClusterState: "existing" });
+  join(name: string, joining: JoinPlan, options: Partial<MemberOptions> = {}): Node {
+    const node = this.#addNode(name, { ...options, joining, initialClusterState: "existing" });
     this.open(node);
     return node;
   }

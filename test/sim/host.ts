@@ -104,6 +104,10 @@ export class SimulatedHost {
   newestLevel = newestLevel;
   /** True if this host has already run the new release. */
   wasUpgraded = false;
+  /** If set, every second life runs with this `--hold-feature-level`, starting with the first. */
+  heldLevel: number | undefined;
+  /** True if this host has already run the new release without a hold. */
+  wasUnheld = false;
   /** The incarnation of this life, which the member sends in its handshakes. */
   incarnation = 0n;
   /** Called before each call that the member makes on its disk. If it throws, that call fails. */
@@ -155,9 +159,11 @@ export class SimulatedHost {
     const life = ++this.life;
     const { member: own, joining } = this.options;
     const known = this.newestLevel;
-    const options = { ...own, leaderPriority: priorityAt(known, own) };
+    const heldLevel = life % 2 === 1 ? this.heldLevel : undefined;
+    const options = { ...own, leaderPriority: priorityAt(known, own), heldLevel };
     if (this.options.compressionAt !== undefined) options.compression = this.options.compressionAt(life);
     this.wasUpgraded ||= known === newestLevel;
+    this.wasUnheld ||= known === newestLevel && heldLevel === undefined;
     const events: MemberEvents = {
       log: (level, message, fields) => {
         if (life !== this.life || level === "info") return;

@@ -351,6 +351,7 @@ export class Simulation {
       rng,
     );
     if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = olderLevelOf(run);
+    if (run.faults.upgrade !== undefined && run.seed % 2 === 0) host.heldLevel = newestLevel - 1;
     this.#restores?.observe(host);
     this.#encryption?.attach(host);
     this.hosts.push(host);
@@ -520,7 +521,7 @@ export class Simulation {
         this.#guarded(() => this.leases.askedToExpire(host, member.leases, id, expiredInTerm));
       }
       if (operation.case === "clusterVersion" && operation.value.featureLevel > olderLevelOf(this.options))
-        this.#guarded(() => this.#levelMayRise(member));
+        this.#guarded(() => this.#levelMayRise(member, operation.value.featureLevel));
       const asking = asked.get(operation);
       // Other runs omit the term, because their recorded seeds were found without it.
       const onlyInTerm = this.options.standby ? term : undefined;
@@ -549,13 +550,18 @@ export class Simulation {
     };
   }
 
-  /** A leader may only raise the feature level when every member has run the newer release. */
-  #levelMayRise({ state }: Member): void {
+  /** A leader may only raise the feature level when every member has run the newer release, without a lower hold. */
+  #levelMayRise({ state }: Member, level: number): void {
     const members = new Set(state.cluster.members().map(({ ID }) => ID));
     const behind = this.hosts.filter(
       ({ id, wasUpgraded }) => !wasUpgraded && id !== undefined && members.has(id),
     );
     claim(behind.length === 0, () => `the feature level is to rise, which ${behind[0]!.name} never knew`);
+    const holder = this.hosts.find(
+      ({ id, heldLevel = level, wasUnheld }) =>
+        heldLevel < level && !wasUnheld && id !== undefined && members.has(id),
+    );
+    claim(holder === undefined, () => `the feature level is to rise above the hold of ${holder!.name}`);
   }
 
   /** Whether the host's member was removed, or will never be part of the cluster. */

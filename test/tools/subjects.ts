@@ -42,7 +42,8 @@ const wordsBySubject = {
   tls: "tls cert x509 secure secret-ca",
   tools: "test/tools/ test/suites test/tidy test/rules",
   tracing: "tracing base/trace",
-  upgrades: "upgrade mixed- released secure-move weak-freeze feature-level test/fixtures/ peer-methods",
+  upgrades:
+    "upgrade mixed- released secure-move weak-freeze feature-level held-level test/fixtures/ peer-methods",
   watches: "watch",
 };
 

@@ -249,7 +249,8 @@ const fixOfRefusal: Partial<Record<RefusalName, string>> = {
     "Write to the source cluster until keelson migrate completes. If the migration cannot be completed, run keelson migrate --release.",
   standby: "Write to the source cluster, or promote this one with keelson migrate.",
   standbyUsers: "Make the change on the source cluster.",
-  olderMembers: "Complete the upgrade, and start or remove any unreachable members.",
+  olderMembers:
+    "Complete the upgrade, remove any --hold-feature-level, and start or remove any unreachable members.",
   notManaged: "Restart the members with --peers, one at a time. Without managed mode, use /members.",
   responseTooLarge: "Split the request, set a limit on its reads, or do not request previous values.",
   responseExceedsMemory: "Split the request, set a limit on its reads, or do not request previous values.",

@@ -76,6 +76,13 @@ export const conditionTable = {
     page: members,
     remedy: "Complete the upgrade, one member at a time.",
   },
+  /** Warning: features are waiting because of `--hold-feature-level`, or the cluster is already above that level. */
+  "feature-level": {
+    title: "Feature level",
+    page: ["Open the upgrade guide", "/ui/help/upgrades#finish-the-upgrade"],
+    remedy:
+      "When you no longer need a rollback, restart each member without KEELSON_HOLD_FEATURE_LEVEL (Helm: holdFeatureLevel).",
+  },
   /** A member has applied other entries than the majority, or with other results. */
   history: {
     title: "History",

@@ -24,6 +24,16 @@ test("the feature level is shown only while an upgrade is unfinished", () => {
   expect(shown(6, 7, 7, undefined)).toContain("feature level 6 of 7.<");
 });
 
+test("an unfinished upgrade names the members that hold the feature level", () => {
+  const members = [8, undefined, 9].map((level, at) => ({
+    name: `n${at + 1}`,
+    newestLevel: 9,
+    status: { hold: level && { level } },
+  }));
+  const { text } = <Upgrade view={{ members, featureLevel: 8 } as unknown as ClusterView} />;
+  expect(text).toContain("feature level 8 of 9. Holding the level: n1.<");
+});
+
 test("a figure is shown only while the member's report is recent", () => {
   const { cell } = figureColumn("watchers", "Watchers", ({ watchers }) => watchers);
   const shown = (ageMs: number): string =>

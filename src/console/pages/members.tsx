@@ -191,10 +191,12 @@ export function Upgrade({ view: { members: all, featureLevel } }: { readonly vie
   const newest = Math.max(...all.map(({ newestLevel }) => newestLevel ?? 0));
   const pending = all.filter(({ newestLevel }) => (newestLevel ?? newest) < newest);
   if (pending.length === 0 && featureLevel >= newest) return <></>;
+  const holding = all.filter(({ status }) => (status?.hold?.level ?? newest) < newest);
   return (
     <p class="muted">
       {`Unfinished upgrade: the cluster is at feature level ${featureLevel} of ${newest}.`}
       {pending.length > 0 && ` Not upgraded yet: ${pending.map(nameOf).join(", ")}.`}
+      {holding.length > 0 && ` Holding the level: ${holding.map(nameOf).join(", ")}.`}
     </p>
   );
 }

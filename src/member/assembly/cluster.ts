@@ -1,10 +1,10 @@
 /** Assembles membership, leadership and the feature level. */
-import { newestLevel } from "../../base/feature-level";
-import type { MemberId } from "../../base/ids";
+import { type MemberId, noMember } from "../../base/ids";
 import { managedKind, managedName } from "../../state/managed-record";
 import { isCurrent } from "../backlog";
 import { ClusterChanges } from "../membership/cluster-changes";
 import { FeatureLevel } from "../membership/feature-level";
+import { holdCondition, ownLevels, tooLateText } from "../membership/held-level";
 import { LeaderTransfer } from "../membership/leader-transfer";
 import { Membership } from "../membership/membership";
 import { PeerDirectory } from "../membership/peer-directory";
@@ -42,13 +42,21 @@ export function assembleCluster(
   const leaderTransfer = new LeaderTransfer(core);
   const featureLevel = new FeatureLevel({
     ...core,
-    newest: options.newestLevel ?? newestLevel,
+    newest: ownLevels(options, state.featureLevel).newest,
     managedRecord: () => options.managed && state.namedRecords.get(managedKind, managedName)?.value,
     report: (message, fields) => report("info", message, fields),
+    reached(level) {
+      const { heldLevel = Infinity } = options;
+      if (level > heldLevel) core.warn(tooLateText(heldLevel, level));
+    },
     propose: requests.proposeQuietly,
   });
   const intervalMs = options.bounds?.receiptsIntervalMs ?? receiptsIntervalMs;
   const receipts = new RecordedReceipts({ ...core, ...requests, intervalMs });
+  core.conditions.add(() => {
+    const isInSync = view.leader !== noMember && isCurrent(state.appliedIndex + 1, raft.briefStatus());
+    return holdCondition(options, state.featureLevel, isInSync);
+  });
   const guard = new QuorumGuard({ ...core, member, calls: requests.calls });
   const membership = new Membership({
     ...core,

@@ -127,6 +127,7 @@ test.each<[string, number, Partial<Join>[], boolean[]]>([
       clock: { monotonicMs: () => nowMs },
       managedRecord: () => ({ size, joins: joins as Join[] }),
       report() {},
+      reached() {},
       propose: async () => void (isRaised = true),
     });
     const raises = [0, freePlaceMs].map((atMs) => {

@@ -1,7 +1,7 @@
 /**
  * Raises the feature level of the cluster when all members are connected and support a newer one. Until then
  * all members write only what the oldest release among them understands. Afterwards members of older releases
- * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible.
+ * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible. `held-level.ts` postpones that.
  */
 import type { Raft } from "../../consensus/raft";
 import { currentEtcdVersionLevel } from "../../base/feature-level";
@@ -20,13 +20,15 @@ interface FeatureLevelParts {
   readonly self: MemberId;
   readonly raft: Pick<Raft, "briefStatus">;
   readonly peers: Pick<Peers, "newestLevel">;
-  /** The newest level that this member supports. */
+  /** The newest level that this member's release and its hold allow. */
   readonly newest: number;
   readonly state: Pick<StateMachine, "featureLevel" | "cluster" | "appliedTerm">;
   readonly clock: Pick<Clock, "monotonicMs">;
   /** Undefined outside managed mode. */
   readonly managedRecord: () => Pick<ManagedRecord, "size" | "joins"> | undefined;
   readonly report: (message: string, fields: Record<string, unknown>) => void;
+  /** Called with the level at the start, and with each later one. */
+  readonly reached: (level: number) => void;
   /** Proposes an operation that is only valid in this term. Never rejects. */
   readonly propose: (operation: Command["operation"], onlyInTerm: Term) => Promise<void>;
 }
@@ -39,6 +41,7 @@ export class FeatureLevel {
 
   constructor(private readonly parts: FeatureLevelParts) {
     this.#reported = parts.state.featureLevel;
+    parts.reached(this.#reported);
   }
 
   /**
@@ -52,6 +55,7 @@ export class FeatureLevel {
       report("all members know a newer feature level; members that run earlier releases can no longer join", {
         featureLevel: state.featureLevel,
       });
+      this.parts.reached(state.featureLevel);
     }
     if (this.#raising || state.featureLevel >= newest) return;
     const { role, term } = raft.briefStatus();
@@ -72,7 +76,7 @@ export class FeatureLevel {
     });
   }
 
-  /** Whether this member or any connected peer runs a release that is too old for feature level `level`. */
+  /** Whether this member or any connected peer runs a release that is too old for feature level `level`, or holds a lower one. */
   isTooNew(level: number): boolean {
     if (this.parts.newest < level) return true;
     return this.#others().some((id) => (this.parts.peers.newestLevel(id) ?? level) < level);

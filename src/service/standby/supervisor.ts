@@ -50,7 +50,8 @@ export class StandbySupervisor {
       if ((await member.reachesLevel(standbyLevel)) && (await succeeds(member.write(begin)))) break;
       if (attempt === 2)
         log.warn(
-          "not serving clients yet: --standby-of requires that all members are connected and run Keelson 0.7.0 or later",
+          "not serving clients yet: --standby-of requires that all members are connected and run Keelson 0.7.0 or later, " +
+            `without a --hold-feature-level below ${standbyLevel}`,
         );
       await member.pause(checkMs.standby);
     }

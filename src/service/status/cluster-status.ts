@@ -242,7 +242,7 @@ export class ClusterStatus {
         learner: record.isLearner,
         peerUrls: record.peerURLs,
         clientUrls: record.clientURLs,
-        newestLevel: this.member.newestLevelOf(record.ID),
+        newestLevel: this.#releaseLevelOf(record.ID, heard),
         status: heard && (sight.seesAll ? heard.status : statusForUsers(heard.status)),
         ageMs: heard && (heard.isAccepted ? 0 : nowMs - heard.atMs),
         silentMs: own || silentSinceMs === undefined ? undefined : nowMs - silentSinceMs,
@@ -359,6 +359,12 @@ export class ClusterStatus {
       if (!over) this.#lookers--;
       over = true;
     };
+  }
+
+  /** The handshake of a member that holds a level shows that level, and not the newest of its release. */
+  #releaseLevelOf(id: MemberId, heard: Heard | undefined): number | undefined {
+    const announced = this.member.newestLevelOf(id);
+    return announced && (heard?.status.hold?.newestLevel ?? announced);
   }
 
   #isConnected(id: MemberId): boolean {

@@ -3,8 +3,10 @@ import { type Static, Type } from "@sinclair/typebox";
 import { createHash } from "node:crypto";
 import type { DestinationHealth } from "../../backup/health";
 import { storedRestores } from "../../state/restore/restores";
+import { newestLevel } from "../../base/feature-level";
 import { hex16, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
+import type { LevelOptions } from "../../member/membership/held-level";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { etcdLevel, keelsonVersion } from "../../base/version";
 import { WaitShape } from "../managed/state";
@@ -94,6 +96,8 @@ export const MemberStatusShape = Type.Object({
   keys: Type.Number(),
   version: Type.String(),
   etcdVersion: Type.String(),
+  /** Present with `--hold-feature-level`. The handshake then does not show the newest level of the member's release. */
+  hold: Type.Optional(Type.Object({ level: Type.Number(), newestLevel: Type.Number() })),
   /** A hash of the settings that should be the same on all members. */
   settingsHash: Type.String(),
   posture: PostureShape,
@@ -222,6 +226,11 @@ class Lately {
     for (const counts of rest) counts.forEach((count, at) => (total[at]! += count));
     return quantileMs(bounds, total, p99);
   }
+}
+
+function holdOf(options: LevelOptions): MemberStatus["hold"] {
+  const { heldLevel: level } = options;
+  return level === undefined ? undefined : { level, newestLevel: options.newestLevel ?? newestLevel };
 }
 
 export class OwnStatus {
@@ -455,6 +464,7 @@ export class OwnStatus {
       keys: sizes.keys,
       version: keelsonVersion,
       etcdVersion: etcdLevel,
+      ...present("hold", holdOf(options)),
       settingsHash: this.#settingsHash,
       posture: measures.posture,
       databaseBytes: sizes.totalBytes,

@@ -103,6 +103,9 @@ export function saysFresh(get: (name: string) => string | undefined): boolean {
 
 const logEndHeader = "keelson-log-end";
 
+/** Leaders of all releases obey `keelson-protocol`, so a hold lowers that range, and this header has its real end. */
+const supportedHeader = "keelson-supported-level";
+
 function readLogEnd(text: string | undefined): LogEnd | undefined {
   const [, term, index] = /^(\d{1,15})-(\d{1,15})$/.exec(text ?? "") ?? [];
   return index === undefined ? undefined : { index: Number(index), term: Number(term) };
@@ -111,13 +114,14 @@ function readLogEnd(text: string | undefined): LogEnd | undefined {
 /** The headers with which this member introduces itself to another one. */
 export function helloHeaders(identity: PeerIdentity, to: MemberId): SentHeaders {
   const peerUrls = (identity.peerUrls?.() ?? []).filter((url) => peerUrlForm.test(url)).join(",");
-  const { oldest, newest } = identity.levels();
+  const { oldest, newest, supported } = identity.levels();
   const logEnd = identity.logEnd?.();
   return [
     ...(peerUrls === "" || peerUrls.length > peerUrlBytesMax
       ? []
       : [["keelson-peer-urls", peerUrls] as const]),
     ["keelson-protocol", `${oldest}-${newest}`],
+    ...(supported === undefined ? [] : [[supportedHeader, String(supported)] as const]),
     ["keelson-version", keelsonVersion],
     ["keelson-cluster", hexId(identity.clusterId)],
     ["keelson-from", hexId(identity.memberId)],
@@ -143,8 +147,9 @@ export function readHello(get: (name: string) => string | undefined): Hello | un
   const [oldest, newest] = [Number(levels[1]), Number(levels[2])];
   if (oldest > newest || from === 0n || to === 0n) return undefined;
   const logEnd = readLogEnd(get(logEndHeader));
+  const supported = Number(/^\d{1,6}$/.exec(get(supportedHeader) ?? "")?.[0] ?? 0);
   return {
-    levels: { oldest, newest },
+    levels: { oldest, newest, ...(supported > newest && { supported }) },
     version,
     clusterId,
     from,

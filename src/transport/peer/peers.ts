@@ -1,4 +1,5 @@
 /** The peer transport: HTTP/2 streams between members. See README.md. */
+import { levelsAt } from "../../base/feature-level";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { hexId, type MemberId } from "../../base/ids";
@@ -125,7 +126,8 @@ class HttpPeers implements PeerTransport, PortHost {
     const context: PeerContext = {
       options: this.options,
       seldom: this.#seldom,
-      identity,
+      // Releases up to 0.7.0 refuse a member that holds a level below theirs, so its log could not teach it the level.
+      identity: { ...identity, levels: () => levelsAt(this.presence.reachedLevel(), identity.levels()) },
       handler,
       budget: new OutputBudget(answerBytesInFlightMax),
       ...timesOf(this.options),
@@ -178,7 +180,9 @@ class HttpPeers implements PeerTransport, PortHost {
   }
 
   newestLevel(id: MemberId): number | undefined {
-    return this.presence.newestLevel(id);
+    const levels = this.presence.levels(id);
+    // A member that holds a level may have connected before it knew that the cluster is above it.
+    return levels && levelsAt(this.#context!.identity.levels().oldest, levels).newest;
   }
 
   isAbsent(id: MemberId): boolean {

@@ -1,4 +1,5 @@
 /** Tracks which members are connected to this one, since when, and each member's incarnation (process run). */
+import type { FeatureLevels } from "../../base/feature-level";
 import type { MemberId } from "../../base/ids";
 import type { Hello, LaneName } from "./handshake";
 
@@ -12,8 +13,8 @@ export interface IncomingLane {
 
 interface Connected {
   incarnation: bigint;
-  /** The newest feature level that the connected member supports. */
-  newestLevel: number;
+  /** What the member announced in its latest handshake. */
+  levels: FeatureLevels;
   readonly lanes: Map<LaneName, IncomingLane>;
   sinceMs: number | undefined;
 }
@@ -34,9 +35,14 @@ export class Presence {
     return this.#members.get(id)?.sinceMs;
   }
 
-  newestLevel(id: MemberId): number | undefined {
+  levels(id: MemberId): FeatureLevels | undefined {
     const known = this.#members.get(id);
-    return known?.sinceMs === undefined ? undefined : known.newestLevel;
+    return known?.sinceMs === undefined ? undefined : known.levels;
+  }
+
+  /** The highest feature level that the cluster has reached according to a connected member. 0 if there is none. */
+  reachedLevel(): number {
+    return Math.max(0, ...this.#members.keys().map((id) => this.levels(id)?.oldest ?? 0));
   }
 
   /** Whether the member is connected with another incarnation than this one. */
@@ -64,10 +70,10 @@ export class Presence {
   ): void {
     let known = this.#members.get(id);
     if (known === undefined) {
-      known = { incarnation, newestLevel: levels.newest, lanes: new Map(), sinceMs: undefined };
+      known = { incarnation, levels, lanes: new Map(), sinceMs: undefined };
       this.#members.set(id, known);
     }
-    known.newestLevel = levels.newest;
+    known.levels = levels;
     if (known.incarnation !== incarnation) {
       this.#rememberEarlier(id, known.incarnation, incarnation);
       known.incarnation = incarnation;
