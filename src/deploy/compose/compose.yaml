@@ -41,6 +41,8 @@ x-member: &member
     # Unsets the image's defaults, which are for a single member.
     ETCD_LISTEN_CLIENT_URLS: ""
     ETCD_ADVERTISE_CLIENT_URLS: ""
+    # Set this in .env before an upgrade, so that you can roll it back.
+    KEELSON_HOLD_FEATURE_LEVEL: ${KEELSON_HOLD_FEATURE_LEVEL:-}
     # For commands in `docker compose exec`.
     ETCDCTL_ENDPOINTS: https://localhost:2379
     ETCDCTL_CACERT: /etc/keelson/certs/ca.crt

@@ -130,6 +130,9 @@ s3:
 # Leader priority of each pod by ordinal, e.g. [10, 10, 0]. The highest is preferred as leader. Default: 0.
 leaderPriority: []
 
+# Keeps the feature level from rising above this, so that an upgrade can be rolled back. 0 disables the hold.
+holdFeatureLevel: 0
+
 autoCompaction:
   mode: periodic
   # History to keep: a duration, or a number of revisions. "0" keeps everything.

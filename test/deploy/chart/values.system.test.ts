@@ -47,6 +47,7 @@ const samples: Values = {
   "standby.endpoints": ["https://x"],
   "s3.endpoint": "https://x",
   leaderPriority: [1],
+  holdFeatureLevel: 8,
   quotaBackendBytes: 1,
   "persistence.size": "1Gi",
   "metrics.prometheusRule.consoleUrl": "https://x",

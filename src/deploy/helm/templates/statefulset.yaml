@@ -111,6 +111,11 @@ spec:
             - name: ETCDCTL_CACERT
               value: /etc/keelson/tls/ca.crt
             {{- end }}
+            {{- /* Not a flag, with which the image of an older release would not start. */}}
+            {{- with $v.holdFeatureLevel }}
+            - name: KEELSON_HOLD_FEATURE_LEVEL
+              value: {{ int . | quote }}
+            {{- end }}
             {{- with $v.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
