@@ -1,11 +1,15 @@
-/** A rolling upgrade with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. */
+/**
+ * A rolling upgrade with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. If the release's
+ * feature level can be held, the cluster is first upgraded with a hold, and rolled back.
+ */
 import { expect, test } from "bun:test";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { managedModeLevel, newestLevel } from "../../src/base/feature-level";
+import { heldLevelMin, managedModeLevel, newestLevel } from "../../src/base/feature-level";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { untilMembersAgree } from "../tools/agreement";
 import { reasonsBesidesSlowness } from "../tools/conditions";
+import { manualBlock } from "../tools/manual";
 import { ensureReleased, releases, testedReleases } from "../tools/released";
 import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
@@ -39,7 +43,7 @@ async function succeed(program: readonly string[], words: string, ...more: strin
   return output;
 }
 
-function launch(program: readonly string[], position: number): void {
+function launch(program: readonly string[], position: number, env = {}): void {
   const name = names[position]!;
   const command = [
     ...program,
@@ -54,7 +58,7 @@ function launch(program: readonly string[], position: number): void {
     `--apply-file=${at("setup.yaml")}`,
     "--bcrypt-cost=4",
   ];
-  servers[position] = new Server("keelson", command, ports[position]!, at(name), at(`${name}.log`), {});
+  servers[position] = new Server("keelson", command, ports[position]!, at(name), at(`${name}.log`), env);
 }
 
 /** Sends a request with the certificate of `user`. */
@@ -99,15 +103,33 @@ async function prepare(release: readonly string[]): Promise<void> {
 }
 
 /** Accepts "slow", which a busy machine can cause. The reasons are checked too. */
-async function expectHealthyOrSlow(program: readonly string[]): Promise<void> {
+async function expectHealthyOrSlow(program: readonly string[], warnings: string[] = []): Promise<void> {
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
   const reasons = reasonsBesidesSlowness(verdict);
   expect({ kind: verdict.kind, code, reasons, endpointProblems }, verdict.sentence).toEqual({
     ...(verdict.kind === "slow" ? { kind: "slow", code: 1 } : { kind: "healthy", code: 0 }),
-    reasons: [],
+    reasons: warnings.map((text) => expect.stringContaining(text)),
     endpointProblems: [],
   });
+}
+
+/** The variable that the manual sets. */
+function holding(level: number): Record<string, string> {
+  return { [/^(\w+)=\d+$/m.exec(manualBlock("upgrade: variable"))![1]!]: String(level) };
+}
+
+const overview = async () => (await (await request("root", 0, "/api/v1/overview")).json()) as OverviewJson;
+
+async function expectInBackups(
+  program: readonly string[],
+  file: string,
+  keys: readonly string[],
+): Promise<void> {
+  await succeed(program, "backup verify --identity identity.txt");
+  await succeed(program, `snapshot fetch backups ${file} --identity identity.txt`);
+  const restored = await succeed(program, `sql ${file} -w json`, "SELECT key FROM keys");
+  expect(keys.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
 }
 
 const withTheseFeatures = testedReleases.filter(
@@ -149,23 +171,52 @@ test.each(withTheseFeatures)(
       });
       expect(pending.status).toBe(201);
 
-      for (const [position, name] of names.entries()) {
-        const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
-        await until(`it is safe to stop ${name}`, isSafe);
-        await servers[position]!.stop();
-        launch(own, position);
-        await untilInSync(position);
+      const replaceAll = async (program: readonly string[], env = {}): Promise<void> => {
+        for (const [position, name] of names.entries()) {
+          const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
+          await until(`it is safe to stop ${name}`, isSafe);
+          await servers[position]!.stop();
+          launch(program, position, env);
+          await untilInSync(position);
+          await moreWrites();
+        }
+      };
+      const untilAgreed = () =>
+        untilMembersAgree(
+          () => request("root", 0, "/api/v1/overview"),
+          () => servers.map((server) => server.log()),
+        );
+      const { featureLevel } = releases[version];
+      if (featureLevel >= heldLevelMin && featureLevel < newestLevel) {
+        await replaceAll(own, holding(featureLevel));
+        // This stores the records of the setup file in the form of this build.
+        writeFileSync(at("more.yaml"), JSON.stringify({ quotas: [{ prefix: "web/held/", bytes: 100 }] }));
+        await succeed(own, "apply -f more.yaml");
+        await succeed(own, "backup now");
+        await succeed(own, "snapshot save held.db");
         await moreWrites();
+        const written = [...acknowledged];
+        await untilAgreed();
+        await expectHealthyOrSlow(own, [
+          `m1, m2 and m3: Holding the feature level at ${featureLevel}. Waiting:`,
+          "restart each member without KEELSON_HOLD_FEATURE_LEVEL",
+        ]);
+
+        await replaceAll(release, holding(featureLevel));
+        expect((await overview()).featureLevel).toBe(featureLevel);
+        await untilAgreed();
+        await expectHealthyOrSlow(release);
+        await expectInBackups(release, "rolled-back.db", written);
+        await succeed(release, "snapshot restore held.db --data-dir held");
       }
+
+      await replaceAll(own);
       const raised = `"featureLevel":${newestLevel},"msg":"all members know a newer feature level`;
-      if (releases[version].featureLevel < newestLevel)
+      if (featureLevel < newestLevel)
         await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
       await succeed(own, `rollback now ${acknowledged[0]}`);
       await moreWrites();
-      await untilMembersAgree(
-        () => request("root", 0, "/api/v1/overview"),
-        () => servers.map((server) => server.log()),
-      );
+      await untilAgreed();
       writing.abort();
       await writer;
       const encrypted = /Encryption +encrypted on (all|m1, m2, m3)/;
@@ -190,11 +241,8 @@ test.each(withTheseFeatures)(
         ]).toEqual([403, 429, 409]);
       }
 
-      // The only backup is that of the release, so this replays the log that both builds archived.
-      await succeed(own, "backup verify --identity identity.txt");
-      await succeed(own, "snapshot fetch backups restored.db --identity identity.txt");
-      const restored = await succeed(own, "sql restored.db -w json", "SELECT key FROM keys");
-      expect(acknowledged.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
+      // The newest backup is from before the level rose, so this replays the log that both builds archived.
+      await expectInBackups(own, "restored.db", acknowledged);
     } finally {
       writing.abort();
       await Promise.all(servers.map((server) => server.kill()));

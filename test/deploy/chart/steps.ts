@@ -3,11 +3,13 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { version } from "../../../package.json";
 import { apiServerTool, controllerManagerTool, helmTool } from "../../tools/kubernetes";
 import { ensureDebianProgram } from "../../tools/install";
+import { ensureReleased, lastRelease } from "../../tools/released";
 import { minioTool } from "../../tools/s3";
 import { scratchDir } from "../../tools/server";
 import { keelsonImage } from "../containers/image";
 import { type Kubernetes, startKubernetes } from "../kubernetes/kubelet";
 import { runWithClientCertificates, runWithExistingSecrets, runWithoutSecurity } from "./configurations";
+import { releasedImageTag, runHeldUpgrade } from "./rollback";
 import { nextImageTag, Scenario } from "./scenario";
 import { runStandby } from "./standby";
 import { validateVariants } from "./variants";
@@ -16,6 +18,7 @@ import { validateVariants } from "./variants";
 export function installTools(): void {
   for (const tool of [helmTool, apiServerTool, controllerManagerTool, minioTool]) tool.ensure();
   for (const program of ["curl", "openssl"] as const) ensureDebianProgram(program);
+  ensureReleased(lastRelease);
 }
 
 interface Step {
@@ -55,6 +58,7 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
         return `${scenario.writer.acknowledged.length} acknowledged, ${scenario.writer.failedCount} failed`;
       },
     },
+    { name: "hold the feature level and roll back", run: () => runHeldUpgrade(kubernetes) },
     { name: "without TLS and authentication", run: () => runWithoutSecurity(kubernetes), isFullOnly: true },
     { name: "with existing Secrets", run: () => runWithExistingSecrets(kubernetes), isFullOnly: true },
     { name: "with client certificates", run: () => runWithClientCertificates(kubernetes), isFullOnly: true },
@@ -90,6 +94,7 @@ export async function runSteps({ isFull, nextBinary, only }: StepOptions): Promi
   const kubernetes = await startKubernetes(scratchDir("kubernetes"), {
     [`keelson:${version}`]: image,
     [`keelson:${nextImageTag}`]: nextBinary === undefined ? image : keelsonImage(nextBinary),
+    [`keelson:${releasedImageTag}`]: keelsonImage(ensureReleased(lastRelease)),
   });
   const scenario = new Scenario(kubernetes);
   const failure = Promise.race([kubernetes.failure, firstCrash(kubernetes)]);

@@ -2,6 +2,7 @@
 import { expect } from "bun:test";
 import { copyFileSync } from "node:fs";
 import { join } from "node:path";
+import { newestLevel } from "../../../src/base/feature-level";
 import { manualBlock } from "../../tools/manual";
 import { isFullLevel } from "../../tools/level";
 import { ensureReleased } from "../../tools/released";
@@ -38,6 +39,7 @@ function variationInCi(name: string, body: (machine: SystemdMachine) => Promise<
     ensureSiteTools();
     ensureReleased("0.4.0");
     ensureReleased("0.5.0");
+    ensureReleased("0.7.0");
   });
 }
 
@@ -524,7 +526,7 @@ variation(
     const [released, current] = ["./released", "./keelson"].map((path) => forced.replace("keelson", path));
     const dropIn = (line: string) =>
       `printf '[Service]\\n${line}\\n' > /etc/systemd/system/keelson.service.d/key.conf`;
-    const settings = () => machine.run("grep -E 'TXN|COUNT|LEVEL' /etc/keelson/keelson.env");
+    const settings = () => machine.run("grep -E 'TXN|COUNT|LOG_LEVEL' /etc/keelson/keelson.env");
     copyFileSync(ensureReleased("0.5.0"), join(machine.home, "released"));
     await machine.run(`cp /usr/local/bin/keelson .; printf 'max-txn-ops: 200\\nsnapshot-count: 999\\n' > k.yaml
     echo vault:x:900: >> /etc/group; keelson keygen /srv/key; chgrp vault /srv/key; chmod 640 /srv/key
@@ -534,8 +536,7 @@ variation(
       `${released} -- --config-file k.yaml --encryption-key-command 'cat \${CREDENTIALS_DIRECTORY:-/srv}/key'
     keelson ctl put greeting hello; sed -i /COUNT/d /etc/keelson/keelson.env; ${released} -- --max-txn-ops 300`,
     );
-    await machine.run(holdFeatureLevel);
-    expect(await succeeds(machine, current!)).not.toContain("warning");
+    expect(await succeeds(machine, `${current} ${holdFeatureLevel("0.5.0")}`)).not.toContain("warning");
     expect(await succeeds(machine, `${forced} -- --config-file k.yaml`)).toContain("ignoring max-txn-ops");
     expect(await settings()).toBe("KEELSON_MAX_TXN_OPS=300\n");
 
@@ -548,6 +549,31 @@ variation(
     expect(await settings()).toBe("KEELSON_MAX_TXN_OPS=300\nKEELSON_LOG_LEVEL=warn\n");
     expect(await succeeds(machine, `${forced} --dry-run`)).not.toContain("warning");
     await succeeds(machine, `${released}; cmp released /usr/local/bin/keelson`);
+  },
+);
+
+variationInCi(
+  "the manual's commands hold the feature level, roll back, and finish the upgrade",
+  async (machine) => {
+    const byManual = (mark: string) => manualBlock(mark).replace("--install", "--install -y --force");
+    const expectLevel = (level: number) =>
+      machine.untilSucceeds(`keelson status | grep 'feature level ${level}'`);
+    copyFileSync(ensureReleased("0.7.0"), join(machine.home, "keelson-0.7.0"));
+    await succeeds(
+      machine,
+      `cp /usr/local/bin/keelson .; ${forced.replace("keelson", "./keelson-0.7.0")} -- --name db`,
+    );
+    await succeeds(
+      machine,
+      `${byManual("upgrade: hold")}\ncmp keelson /usr/local/bin/keelson; keelson ctl put greeting hello`,
+    );
+    await succeeds(machine, `${byManual("upgrade: roll back")}\ncmp keelson-0.7.0 /usr/local/bin/keelson`);
+    expect(await machine.run("keelson ctl get greeting")).toBe("greeting\nhello\n");
+    // The older installer has kept the variable.
+    await succeeds(machine, forced.replace("keelson", "./keelson"));
+    await machine.untilSucceeds("keelson status | grep 'Holding the feature level at 8'");
+    await succeeds(machine, byManual("upgrade: finish"));
+    await expectLevel(newestLevel);
   },
 );
 

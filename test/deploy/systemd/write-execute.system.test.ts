@@ -30,9 +30,8 @@ isolatedTest(
     const machine = await site.add("db-1", ensureReleased("0.6.0"));
     await machine.run("install -d -o 2379 /var/backups/keelson");
     await machine.run(`${install} -y -- --backup-to /var/backups/keelson --backup-schedule daily`);
-    await machine.run(holdFeatureLevel);
     copyFileSync(site.executable, join(machine.home, "keelson"));
-    await machine.run(`${install.replace("keelson", "./keelson")} -y --force`);
+    await machine.run(`${install.replace("keelson", "./keelson")} -y --force ${holdFeatureLevel("0.6.0")}`);
     await expectJitInChildren(machine);
 
     for (const [round, other] of [buildExecutable("jit"), ensureReleased("0.6.0")].entries()) {

@@ -33,6 +33,7 @@ export const checkNames = [
   "exactly the expected keys",
   "access is as granted",
   "leases end only as asked",
+  "a held level does not rise",
   "a lock has one holder",
   "safeguards hold",
   "members are as requested",

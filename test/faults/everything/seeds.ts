@@ -4,6 +4,7 @@ import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
+import { ensureReleased, lastRelease } from "../../tools/released";
 import { ensureEarlierRelease, ensureJoinableRelease } from "./actions/upgrades";
 import { ensureBuilds } from "./builds";
 import { periodicJobs } from "./checks/periodic-jobs";
@@ -26,6 +27,7 @@ export async function runSeeds(
   await ensureEtcd();
   ensureEarlierRelease();
   ensureJoinableRelease();
+  ensureReleased(lastRelease);
   ensureEarlierEtcd();
   ensureBuilds();
   const names = [

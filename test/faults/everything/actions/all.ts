@@ -140,6 +140,8 @@ export const actions: Readonly<Record<string, Action>> = {
   "release-after-restore": standbys.releaseAfterRestore,
   "release-after-wipe": standbys.releaseAfterWipe,
   "trouble-collector": outside.troubleCollector,
+  "hold-and-release-level": upgrades.holdAndReleaseLevel,
+  "hold-level-too-late": upgrades.holdLevelTooLate,
 };
 
 export const actionNames = Object.keys(actions);

@@ -1,14 +1,19 @@
 /** Data and backups that an earlier release has written. The seed's cluster has none, so another one runs beside it. */
 import { join } from "node:path";
+import { newestLevel } from "../../../../src/base/feature-level";
 import type { BackupStatusJson } from "../../../../src/rest/operations/backups";
-import { listed, startCluster } from "../../../tools/cluster";
-import { ensureReleased } from "../../../tools/released";
+import type { OverviewJson } from "../../../../src/rest/operations/overview";
+import { type ClusterMember, listed, startCluster } from "../../../tools/cluster";
+import { ensureReleased, lastRelease, releases } from "../../../tools/released";
+import { newManagedCluster } from "../../../tools/managed-cluster";
 import { RestoreClient } from "../../../tools/restores";
 import { startKeelson } from "../../../tools/server";
 import { choose } from "../change";
+import { pick, shuffled } from "../draw";
 import { newName } from "../scratch";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
+import { restart } from "./restarts";
 
 /** The last release that did not record which recipients a setup file listed. */
 export const ensureEarlierRelease = (): string => ensureReleased("0.5.0");
@@ -143,6 +148,63 @@ export const upgradeAfterForce: Action = {
       });
       const isRefused = answer.includes("recovered after that time");
       journal.check("state after a recovery", isRefused ? [] : [`a read at ${lostAt} returns ${answer}`]);
+    } finally {
+      await cluster.kill();
+    }
+  },
+};
+
+const heldLevel = releases[lastRelease].featureLevel;
+
+/** The seed's cluster is already at the newest level. The member must work, and the status must say that the hold is too late. */
+export const holdLevelTooLate: Action = {
+  async run(world) {
+    const { members, operator, journal } = world;
+    await journal.until(
+      "the cluster has the newest level",
+      async () => (await operator.overview()).featureLevel === newestLevel,
+    );
+    const member = pick(world.rng, members.serving);
+    await restart(world, member, [`--hold-feature-level=${heldLevel}`]);
+    await journal.until("the status says that the hold is too late", async () =>
+      (await operator.overview()).conditions?.some(
+        ({ name, text }) => name === "feature-level" && text.includes("no longer possible"),
+      ),
+    );
+    await world.settle();
+    await restart(world, member);
+  },
+};
+
+/** A new managed cluster holds the level through a repair. Then the operator releases it, or first rolls a member back. */
+export const holdAndReleaseLevel: Action = {
+  async run(world) {
+    const { journal, rng } = world;
+    const cluster = await newManagedCluster({ size: 3 });
+    const held = { env: { KEELSON_HOLD_FEATURE_LEVEL: String(heldLevel) } };
+    const levelAt = async ({ clientUrl }: ClusterMember) =>
+      (await new RestoreClient(clientUrl).ok<OverviewJson>("GET", "/overview")).featureLevel;
+    const startAgain = async (member: ClusterMember, options = {}): Promise<void> => {
+      await member.kill();
+      await cluster.launch(member, options);
+      await cluster.voters();
+    };
+    try {
+      for (const member of cluster.members) await cluster.launch(member, held);
+      await cluster.voters();
+      const [last, ...others] = shuffled(rng, cluster.members) as [ClusterMember, ...ClusterMember[]];
+      await journal.until("the held level is reached", async () => (await levelAt(last)) === heldLevel);
+      for (const member of others) await startAgain(member);
+      await choose(world, "what happens to the last holder", [
+        () => cluster.wipe(last).then(() => startAgain(last, held)),
+        () => startAgain(last, { ...held, executable: ensureReleased(lastRelease) }),
+      ])();
+      // The leader checks the level every second.
+      await journal.linger(2_000);
+      const level = await levelAt(last);
+      journal.check("a held level does not rise", level === heldLevel ? [] : [`the level is ${level}`]);
+      await startAgain(last);
+      await journal.until("the level rises", async () => (await levelAt(last)) === newestLevel);
     } finally {
       await cluster.kill();
     }

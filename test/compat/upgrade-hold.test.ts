@@ -1,0 +1,96 @@
+/** `--hold-feature-level` beside release 0.7.0, outside managed mode. `upgrade-all-features.test.ts` covers that mode. */
+import { expect, test } from "bun:test";
+import { join } from "node:path";
+import { newestLevel } from "../../src/base/feature-level";
+import { type ClusterMember, listed, startCluster } from "../tools/cluster";
+import { runToEnd } from "../tools/install";
+import { ensureReleased } from "../tools/released";
+import { keelsonCommand, scratchDir, type Server, startKeelson } from "../tools/server";
+import { until } from "../tools/until";
+import { Stage } from "./migration/support";
+import { contentsOf, expectInSync, overviewOf, putMany } from "./standby/support";
+
+const holding = (level: number) => ({ env: { KEELSON_HOLD_FEATURE_LEVEL: String(level) } });
+const released = () => ({ executable: ensureReleased("0.7.0") });
+
+function untilCondition(server: Server, text: string): Promise<void> {
+  return until(`the status says "${text}"`, async () =>
+    (await overviewOf(server)).conditions!.some(
+      (one) => one.name === "feature-level" && one.text.includes(text),
+    ),
+  );
+}
+
+async function lead(member: ClusterMember): Promise<void> {
+  const { id } = (await listed(member)).find(({ name }) => name === member.name)!;
+  runToEnd([...keelsonCommand(), "ctl", "move-leader", id, `--endpoints=${member.cluster.endpoints}`]);
+}
+
+test("a leader of 0.7.0 obeys a hold, and accepts a new member whose hold comes too late", async () => {
+  await using stack = new AsyncDisposableStack();
+  const cluster = await startCluster({
+    size: 2,
+    kind: "keelson",
+    firstStart: ({ name }) => (name === "m1" ? released() : holding(7)),
+  });
+  stack.defer(() => cluster.kill());
+  const [old, holder] = [cluster.members[0]!, cluster.members[1]!];
+  const level = async () => (await overviewOf(old.server!)).featureLevel;
+  if ((await cluster.leader()) !== old) await lead(old);
+  await untilCondition(old.server!, "Holding the feature level at 7");
+  // The leader checks the level every second.
+  await Bun.sleep(2_500);
+  expect(await level()).toBe(7);
+
+  await holder.stop();
+  await holder.start();
+  await until("the level rises", async () => (await level()) === 8);
+  if ((await cluster.leader()) !== old) await lead(old);
+  const joiner = await cluster.newMember();
+  await joiner.start({ begin: ["--name", joiner.name, "--join", old.clientUrl], ...holding(7) }, 60_000);
+  await untilCondition(old.server!, "a rollback to a release of level 7 is no longer possible");
+});
+
+test("a standby and its source return to 0.7.0 after a held upgrade, and then finish it", async () => {
+  await using stage = new Stage();
+  const backups = join(scratchDir("hold"), "backups");
+  const servers: { source?: Server; standby?: Server } = {};
+  const replace = async (role: keyof typeof servers, options: object, flags: string[]): Promise<Server> => {
+    const earlier = servers[role];
+    await earlier?.stop();
+    const place = earlier && { dataDir: earlier.dataDir, port: earlier.port };
+    return (servers[role] = await stage.own(
+      startKeelson({ ...options, ...place, flags, readyWhen: "serving" }),
+    ));
+  };
+  const runWith = async (name: string, options: object) => {
+    const source = await replace("source", options, [`--backup-to=${backups}`, "--backup-schedule=@yearly"]);
+    const standby = await replace("standby", options, [`--standby-of=${source.url}`]);
+    await putMany(stage.client(source.url), `${name}/`, 5);
+    await expectInSync(standby, stage.client(standby.url), stage.client(source.url));
+    return { source, standby };
+  };
+
+  await runWith("before", released());
+  const held = await runWith("held", holding(8));
+  await untilCondition(held.source, "Waiting: detection of old copies of a member's disk.");
+  // 0.7.0 does not know this part of the standby's record.
+  await until("the standby has a report on its source", async () =>
+    (await overviewOf(held.standby)).conditions!.some(
+      ({ name, state }) => name === "standby-source" && state !== "not-checked",
+    ),
+  );
+  const { kvs } = await contentsOf(stage.client(held.source.url));
+  runToEnd([...keelsonCommand(), "backup", "now", `--endpoints=${held.source.url}`]);
+  await held.source.stop();
+  const recovered = await stage.own(startKeelson({ ...released(), flags: [`--restore-from=${backups}`] }));
+  expect((await contentsOf(stage.client(recovered.url))).kvs).toEqual(kvs);
+  await recovered.stop();
+
+  const back = await runWith("back", { ...released(), ...holding(8) });
+  expect(back.source.log()).toContain("ignoring unknown environment variable KEELSON_HOLD_FEATURE_LEVEL");
+  expect((await contentsOf(stage.client(back.source.url))).kvs).toEqual(expect.arrayContaining(kvs));
+
+  for (const server of Object.values(await runWith("finished", {})))
+    await until("the level rises", async () => (await overviewOf(server)).featureLevel === newestLevel);
+});
