@@ -351,7 +351,7 @@ export class Simulation {
       rng,
     );
     if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = olderLevelOf(run);
-    if (run.faults.upgrade !== undefined && run.seed % 2 === 0) host.heldLevel = newestLevel - 1;
+    if (run.faults.upgrade !== undefined && run.seed % 4 === 2) host.heldLevel = newestLevel - 1;
     this.#restores?.observe(host);
     this.#encryption?.attach(host);
     this.hosts.push(host);
