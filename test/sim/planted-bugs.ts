@@ -47,12 +47,9 @@ function encrypts({ faults }: SimulationOptions): boolean {
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
-  ...receiptMistakes.flatMap(({ seed = 1, ...mistake }) => ({
-    ...mistake,
-    seed,
-    seconds: 60,
-    managed: true,
-  })),
+  ...receiptMistakes.flatMap(({ seed, ...mistake }) =>
+    seed === undefined ? [] : { ...mistake, seed, seconds: 60, managed: true },
+  ),
   {
     name: "answer-before-sync",
     what: "votes and acknowledgements leave before the batch that they speak of is on disk",

@@ -5,8 +5,9 @@
 import { expect, test } from "bun:test";
 import { changedFiles, patched } from "./planted";
 import { plantedBugs } from "./planted-bugs";
+import { receiptMistakes } from "./planted-receipts";
 
-test.each(plantedBugs.map((bug) => [bug.name, bug] as const))(
+test.each([...new Map([...plantedBugs, ...receiptMistakes].map((bug) => [bug.name, bug]))])(
   "the planted bug %s still applies to the source",
   (_name, bug) => {
     const texts = changedFiles(bug);

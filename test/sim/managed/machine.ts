@@ -76,6 +76,8 @@ export class Machine {
   newestLevel: number;
   /** The commit index that the log on the volume has reported as durable. */
   durableCommit = 0;
+  /** The member in the image that was last put on the volume. */
+  restoredId: MemberId | undefined;
   /** No sync completes between these times. */
   stall = { fromMs: 0, untilMs: 0 };
   /** Changes whenever the volume loses its log. A member id must stay within one generation. */
@@ -152,6 +154,7 @@ export class Machine {
     this.host.dispose();
     this.host = this.#newHost();
     this.#last = image?.last;
+    this.restoredId = image?.last?.id;
     this.durableCommit = image?.durableCommit ?? 0;
     this.generation = image?.generation ?? ++this.#generations;
     const { disk } = this.host;

@@ -106,7 +106,7 @@ export class ManagedSimulation {
   }
 
   #newReferee(): Referee {
-    const mayBeOutdated = ({ number }: SimulatedHost) => this.judge.faulty.has(this.machines[number]!);
+    const mayBeOutdated = ({ number, id }: SimulatedHost) => this.machines[number]!.restoredId === id;
     return new Referee(this.#truth, (host, what) => this.trace(host, what), mayBeOutdated);
   }
 
