@@ -170,7 +170,8 @@ export class ManagedSimulation {
       },
       retired: (machine, cause) => {
         this.count(`retired: ${cause}`);
-        if (cause === "rolled-back" && !judge.faulty.has(machine))
+        const isIntact = !judge.faulty.has(machine) && machine.restoredId !== machine.host.id;
+        if (cause === "rolled-back" && isIntact)
           this.#fail(new Violation(`R18: ${machine.name} is called outdated although its volume is intact`));
         this.listener?.retired(machine);
       },
