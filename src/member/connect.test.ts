@@ -22,3 +22,16 @@ test.each([
   handler!.removed(other);
   expect(isRemoved).toBe(expected);
 });
+
+test.each([
+  ["an outdated second process is refused", 9, true, true],
+  ["the only process is accepted although it is outdated", 9, false, false],
+  ["a second process that has its receipt is accepted", 10, true, false],
+])("%s", (_, index, isSecondProcess, expected) => {
+  let handler: PeerHandler | undefined;
+  const peers: Pick<Peers, "start"> = { start: (_identity, given) => void (handler = given) };
+  const receipts = { of: () => ({ index: 10, term: 2 }) };
+  const parts = { member: { id: self, storage: {} }, opened: {}, managed: {}, receipts };
+  connect(peers as Peers, parts as unknown as Parameters<typeof connect>[1]);
+  expect(handler!.isOutdatedCopy!(other, { index, term: 2 }, isSecondProcess)).toBe(expected);
+});

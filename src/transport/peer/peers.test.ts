@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { createMetrics } from "../../metrics/metrics";
 import type { Clock } from "../../base/ports";
+import type { PeerMessage } from "../../member/requests/peer-message";
 import { helloHeaders, offerPath } from "./handshake";
 import { queueBytesMax, retryFirstMs, settledMs, sparesMax } from "./limits";
 import { systemClock } from "../../base/system";
@@ -509,6 +510,41 @@ describe("a handshake", () => {
     copy.start(two);
     await until("the copy is told", () => copy.outdatedReports > 0);
     expect([two.transport.activeSinceMs(1n), one.outdatedReports]).toEqual([sinceMs, 0]);
+  });
+
+  test("tells the member whether another process of the sender is connected", async () => {
+    const [one, two] = [await open(1n), await open(2n)];
+    const seen = new Set<string>();
+    two.isOutdatedCopy = (_id, { index }, isSecondProcess) => {
+      seen.add(`${index === one.logEnd.index ? "original" : "copy"} ${isSecondProcess}`);
+      return isSecondProcess;
+    };
+    one.start(two);
+    two.start(one);
+    await connected(one, two);
+    const copy = await open(1n, { incarnation: 9n });
+    copy.logEnd = { ...one.logEnd, index: one.logEnd.index - 1 };
+    copy.start(two);
+    await until("the copy is told", () => copy.outdatedReports > 0);
+    expect([...seen]).toEqual(["original false", "copy true"]);
+  });
+
+  test.each([
+    [8, undefined],
+    [9, { index: 5, term: 1 }],
+  ])("with a member that knows level %d decides whether it gets receipts", async (newest, expected) => {
+    const [one, two] = [await open(1n), await open(2n)];
+    one.levels = { oldest: 8, newest: 9 };
+    two.levels = { oldest: 8, newest };
+    one.start(two);
+    two.start(one);
+    await connected(one, two);
+    // The first heartbeat may be queued before the response to the handshake has arrived.
+    for (const round of [1, 2]) {
+      one.transport.send([{ ...one.heartbeat(two, round), receipt: { index: 5, term: 1 } } as PeerMessage]);
+      await until("it arrives", () => two.rounds.includes(round));
+    }
+    expect(two.received.map((message) => Object(message).receipt).at(-1)).toEqual(expected);
   });
 
   test("that is rejected for a log that has grown since is repeated, and the member is not notified", async () => {

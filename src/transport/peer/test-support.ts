@@ -111,7 +111,7 @@ export abstract class StubMember implements PeerHandler {
     this.lostDataBy.push(by);
   }
 
-  isOutdatedCopy(_id: bigint, { index }: LogEnd): boolean {
+  isOutdatedCopy(_id: bigint, { index }: LogEnd, _isSecondProcess: boolean): boolean {
     return index < this.requiredIndex;
   }
 
