@@ -85,6 +85,11 @@ export function plural(count: number, noun: string, nouns = `${noun}s`): string 
   return `${countOf(count)} ${count === 1 ? noun : nouns}`;
 }
 
+/** Returns "a", "a and b" or "a, b and c". */
+export function listOf(items: readonly string[]): string {
+  return items.length < 2 ? items.join("") : `${items.slice(0, -1).join(", ")} and ${items.at(-1)!}`;
+}
+
 /** Shortens a text in the middle, so that both ends remain readable. */
 export function shortened(text: string, charactersMax: number): string {
   const characters = [...text];

@@ -7,7 +7,7 @@ import { Prose } from "../components/prose";
 import type { Child, Html } from "../html";
 
 export function LostQuorum({ view: { verdict, deployment } }: { readonly view: ClusterView }): Html {
-  const { safe = [], forced } = verdict.remedies ?? {};
+  const { safe = [], forced, choice, survivor } = verdict.remedies ?? {};
   return (
     <>
       {safe.length > 0 && (
@@ -18,7 +18,7 @@ export function LostQuorum({ view: { verdict, deployment } }: { readonly view: C
         </NextStep>
       )}
       {forced !== undefined && (
-        <ForcedRecovery deployment={deployment}>
+        <ForcedRecovery deployment={deployment} choice={choice} survivor={survivor}>
           See <a href="/ui/help/restore#recover-from-quorum-loss">Recover from quorum loss</a>.
         </ForcedRecovery>
       )}
@@ -28,9 +28,13 @@ export function LostQuorum({ view: { verdict, deployment } }: { readonly view: C
 
 export function ForcedRecovery({
   deployment,
+  choice = "Choose the intact member with the highest Raft index in `keelson ctl endpoint status`.",
+  survivor,
   children,
 }: {
   readonly deployment: Deployment;
+  readonly choice?: string | undefined;
+  readonly survivor?: string | undefined;
   readonly children?: Child;
 }): Html {
   return (
@@ -41,16 +45,16 @@ export function ForcedRecovery({
       <Instructions
         of={[
           "Make sure that the lost members cannot return with their data.",
-          "Choose the intact member with the highest Raft index in `keelson ctl endpoint status`.",
+          choice,
           ...(deployment === "static"
-            ? ["Restart only that member, with --force-new-cluster."]
-            : settingSteps(deployment, "force-new-cluster-on", "NAME")),
+            ? [`Restart only ${survivor ?? "that member"}, with --force-new-cluster.`]
+            : settingSteps(deployment, "force-new-cluster-on", survivor ?? "NAME")),
           "Remove the setting once the cluster accepts writes.",
           "Restart clients that cache data, such as Kubernetes API servers. They may not notice lost writes.",
         ]}
       />
       <p class="muted">
-        {deployment !== "static" && "NAME is the chosen member. "}
+        {deployment !== "static" && survivor === undefined && "NAME is the chosen member. "}
         <Prose text={`If no member has its data, ${totalLossAdvice(deployment)}.`} /> {children}
       </p>
     </LastResort>

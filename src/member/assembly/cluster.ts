@@ -7,6 +7,7 @@ import { FeatureLevel } from "../membership/feature-level";
 import { holdCondition, ownLevels, tooLateText } from "../membership/held-level";
 import { LeaderTransfer } from "../membership/leader-transfer";
 import { Membership } from "../membership/membership";
+import { OutdatedVoters } from "../membership/outdated";
 import { PeerDirectory } from "../membership/peer-directory";
 import { QuorumGuard } from "../membership/quorum-guard";
 import { receiptsIntervalMs, RecordedReceipts } from "../membership/receipts";
@@ -21,6 +22,7 @@ export interface ClusterParts {
   readonly leaderTransfer: LeaderTransfer;
   readonly featureLevel: FeatureLevel;
   readonly receipts: RecordedReceipts;
+  readonly outdatedVoters: OutdatedVoters;
   readonly guard: QuorumGuard;
   readonly membership: Membership;
   /** Called when the term or the leader may have changed. */
@@ -107,6 +109,7 @@ export function assembleCluster(
     leaderTransfer,
     featureLevel,
     receipts,
+    outdatedVoters: new OutdatedVoters(core),
     guard,
     membership,
     leaderChanged,

@@ -124,6 +124,7 @@ function startTimers(core: Core, parts: MemberParts): void {
   });
   timers.every(500, () => parts.replication.check());
   if (parts.managed.isEnabled) timers.every(250, () => parts.managed.check());
+  else timers.every(1_000, () => parts.outdatedVoters.check());
   timers.every(1_000, () => {
     parts.deadlines.check(view.isLeader);
     parts.space.measure();

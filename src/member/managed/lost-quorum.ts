@@ -1,6 +1,8 @@
 /** What a managed member reports while it cannot reach a leader. */
 import { isMajority } from "../../base/domain/majority";
+import { listOf } from "../../base/text/format";
 import { publicText } from "../../base/text/public-text";
+import { type Electorate, membersToStart, outdatedAdvice } from "../membership/outdated";
 import { compareNames } from "./facts";
 import type { IdlePeer, Waiting } from "./protocol";
 import { keepData } from "../../base/text/keep-data";
@@ -22,11 +24,7 @@ export const membersIdle = {
 } satisfies Waiting;
 
 export function idleText(peers: readonly IdlePeer[]): string {
-  const names = peers
-    .map(({ name }) => name)
-    .sort(compareNames)
-    .join(", ")
-    .replace(/, (?!.*, )/, " and ");
+  const names = listOf(peers.map(({ name }) => name).sort(compareNames));
   const [verb, its, it] = peers.length === 1 ? ["is", "its", "it"] : ["are", "their", "them"];
   return peers.every(({ isEmpty }) => isEmpty)
     ? `${names} ${verb} running without data, and cannot vote. If ${its} data still exists, for example on a disk that is not mounted, restart ${it} with that data`
@@ -47,6 +45,26 @@ export function lostQuorum(voters: number, idlePeers: readonly IdlePeer[], spent
   return {
     ...(canReturn ? membersDown : membersIdle),
     ...(spentOn !== undefined && { cause: "force-spent", member: spentOn }),
+    message,
+    idlePeers: [...idlePeers],
+  };
+}
+
+/** Like {@link lostQuorum}, for a cluster with outdated voters. */
+export function outdatedQuorum(
+  electorate: Electorate,
+  idlePeers: readonly IdlePeer[],
+  spentOn?: string,
+): Waiting {
+  const isSpent = spentOn !== undefined && !electorate.outdated.includes(spentOn);
+  const message = [
+    outdatedAdvice(electorate, "restart all members with --force-new-cluster-on set to"),
+    ...(idlePeers.length === 0 ? [] : [idleText(idlePeers)]),
+    ...(isSpent ? [spentForceText(spentOn)] : []),
+  ].join(". ");
+  return {
+    ...(membersToStart(electorate).length > 0 ? membersDown : membersIdle),
+    ...(isSpent && { cause: "force-spent", member: spentOn }),
     message,
     idlePeers: [...idlePeers],
   };

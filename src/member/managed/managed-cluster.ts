@@ -10,7 +10,8 @@ import { PeerCallError } from "../requests/peer-calls";
 import { json, noBody, peerMethod } from "../requests/peer-method";
 import { printable } from "./admission";
 import { Controller, type ControllerParts } from "./controller";
-import { lostQuorum } from "./lost-quorum";
+import type { OutdatedVoters } from "../membership/outdated";
+import { lostQuorum, outdatedQuorum } from "./lost-quorum";
 import { probeMethod } from "./probes";
 import {
   clusterSizeMax,
@@ -46,6 +47,7 @@ interface ManagedParts extends ControllerParts {
   /** Undefined outside managed mode. */
   readonly managed: ManagedOptions | undefined;
   readonly view: ClusterView;
+  readonly outdatedVoters: Pick<OutdatedVoters, "electorate">;
   readonly fatal: (error: unknown) => void;
   readonly fence: { readonly reason: string | undefined };
   readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
@@ -143,8 +145,17 @@ export class ManagedCluster {
   }
 
   get #noQuorum(): Waiting {
-    const { state, managed } = this.parts;
-    return lostQuorum(state.cluster.configuration().voters.length, this.idlePeers, managed?.forcedOn);
+    const { state, managed, outdatedVoters } = this.parts;
+    const { idlePeers } = this;
+    const electorate = outdatedVoters.electorate(idlePeers.map(({ name }) => name));
+    if (electorate !== undefined) return outdatedQuorum(electorate, idlePeers, managed?.forcedOn);
+    return lostQuorum(state.cluster.configuration().voters.length, idlePeers, managed?.forcedOn);
+  }
+
+  /** True from the start or the loss of a leader until elections have had time to show who is outdated. */
+  get isElecting(): boolean {
+    const { view, clock, electionTimeoutMs } = this.parts;
+    return view.leader === noMember && clock.monotonicMs() - this.#hadLeaderAtMs < 4 * electionTimeoutMs;
   }
 
   /** True if no leader has been known for several seconds. */

@@ -130,16 +130,21 @@ export function totalLossAdvice(deployment: Deployment): string {
     : `empty all data directories and any ${walDirectory}, and ${restoring}. ${keepData}`;
 }
 
+/** How to force a recovery on the member `name`. */
+export function forceAdvice(deployment: Deployment, name: string): string {
+  if (deployment === "static") return `restart ${name} with --force-new-cluster`;
+  const flag = inTermsOf(deployment, "--force-new-cluster-on=") + shellQuoted(name);
+  return `restart all members with ${deployment === "helm" ? `${flag} in the Helm value extraArgs` : flag}`;
+}
+
 /** For a cluster that has lost its quorum for good. `survivor` is the member that gives the advice. */
 export function recoveryAdvice(deployment: Deployment, survivor: string): string {
   const best = "the most up-to-date surviving member";
-  const flag = inTermsOf(deployment, "--force-new-cluster-on=NAME");
-  const setting = deployment === "helm" ? `${flag} in the Helm value extraArgs` : flag;
   const restart =
     deployment === "static"
-      ? `${best} with --force-new-cluster`
-      : `all members with ${setting}, where NAME is ${best} (this member is ${survivor})`;
-  return `If those members or their data are permanently lost, restart ${restart}. If no member has its data, ${totalLossAdvice(deployment)}.`;
+      ? forceAdvice(deployment, best)
+      : `${forceAdvice(deployment, "NAME")}, where NAME is ${best} (this member is ${survivor})`;
+  return `If those members or their data are permanently lost, ${restart}. If no member has its data, ${totalLossAdvice(deployment)}.`;
 }
 
 /** A standby cannot delete keys, and its history is what it is for. */

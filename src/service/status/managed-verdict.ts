@@ -2,6 +2,7 @@
 import { isMajority } from "../../base/domain/majority";
 import { plural } from "../../base/text/format";
 import { idleText, spentForceText } from "../../member/managed/lost-quorum";
+import type { IdlePeer } from "../../member/managed/protocol";
 import { addingIn, type ManagedState, waitText } from "../managed/state";
 import { type Deployment, hasPods, recoveryAdvice } from "./advice";
 import { type JudgedMember, named, type Remedies } from "./verdict-types";
@@ -14,7 +15,7 @@ export interface ManagedFindings {
   readonly advice: readonly string[];
 }
 
-function startAdvice(deployment: Deployment, down: readonly JudgedMember[]): string {
+export function startAdvice(deployment: Deployment, down: readonly JudgedMember[]): string {
   if (deployment === "demo") return `Type "start" in the terminal of the demo to start ${named(down)}`;
   if (deployment === "systemd") return `Start the keelson service on ${named(down)}`;
   return hasPods(deployment) ? `Check why the pods are not running (${named(down)})` : `Start ${named(down)}`;
@@ -37,6 +38,10 @@ function loweredAdvice(
   return [`If the replica count was reduced without ${scaler}, no data is lost${fix}.`];
 }
 
+export function idlePeersIn(managed: ManagedState | undefined): readonly IdlePeer[] {
+  return managed?.waiting.find(({ idlePeers }) => idlePeers?.length)?.idlePeers ?? [];
+}
+
 /** `survivor` is the member that makes the verdict. */
 export function lostQuorumRemedies(
   managed: ManagedState | undefined,
@@ -46,7 +51,7 @@ export function lostQuorumRemedies(
   isForceSpent = false,
 ): Remedies {
   const { waiting = [], voters = 1 } = managed ?? {};
-  const idle = waiting.find(({ idlePeers }) => idlePeers?.length)?.idlePeers ?? [];
+  const idle = idlePeersIn(managed);
   const down = unreachable.filter(({ name }) => !idle.some((peer) => peer.name === name));
   const safe = idle.length === 0 ? [] : [`${idleText(idle)}.`];
   if (down.length > 0 && isMajority(voters - idle.length, voters))

@@ -91,6 +91,10 @@ export const MemberStatusShape = Type.Object({
   persisted: Type.Number(),
   firstIndex: Type.Number(),
   lastIndex: Type.Number(),
+  /** The term of the last log entry. Absent up to release 0.7.0. */
+  lastTerm: Type.Optional(Type.Number()),
+  /** The members that elections have shown to be outdated since the last leader, by id. Absent up to release 0.7.0. */
+  outdated: Type.Optional(Type.Array(Type.String())),
   revision: Type.Number(),
   compactedRevision: Type.Number(),
   keys: Type.Number(),
@@ -459,6 +463,8 @@ export class OwnStatus {
       persisted: status.persisted,
       firstIndex: status.startIndex + 1,
       lastIndex: status.lastIndex,
+      lastTerm: status.lastTerm,
+      outdated: status.outdated.map((id) => hex16(id)),
       revision: state.revision,
       compactedRevision: state.compactedRevision,
       keys: sizes.keys,

@@ -1,4 +1,5 @@
 /** The input and the output of the verdict, shared by the files that contribute to it. */
+import { listOf } from "../../base/text/format";
 import type { MemberView } from "./member-state";
 import type { MemberStatus } from "./member-status";
 
@@ -23,6 +24,8 @@ export const verdictCauses = [
   "stalled",
   /** A member has found damage in its database. */
   "damaged",
+  /** There is no quorum without the members that run on an old copy of their data. */
+  "outdated",
   /** Most requests to a member time out or fail from overload, or it is at its connection limit. */
   "requests-failing",
   /** Most requests to a member fail the TLS handshake, login or permission check, or are sent to a learner. */
@@ -44,6 +47,10 @@ export interface Remedies {
   readonly safe: readonly string[];
   /** A forced recovery, which can lose acknowledged writes. Absent if it would be wrong or have no effect. */
   readonly forced?: string;
+  /** Beside an outdated member: which member to force, as a sentence. The highest index may be the wrong one then. */
+  readonly choice?: string;
+  /** The name of that member, if it responds. */
+  readonly survivor?: string;
 }
 
 /** What the verdict needs to know about one member. A value is undefined if the member has not reported it. */
@@ -83,6 +90,5 @@ export function outOfService(
 
 /** Returns "m1", "m1 and m2" or "m1, m2 and m3". */
 export function named(members: readonly Pick<JudgedMember, "name" | "expectedName" | "id">[]): string {
-  const names = members.map(({ name, expectedName, id }) => name || (expectedName ?? id));
-  return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)!}`;
+  return listOf(members.map(({ name, expectedName, id }) => name || (expectedName ?? id)));
 }

@@ -6,6 +6,7 @@ import type { Condition } from "../../base/domain/condition";
 import { majorityOf } from "../../base/domain/majority";
 import { plural, spanOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import { outdatedText } from "../../member/membership/outdated";
 import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
 import { type Deployment, growAdvice, replaceAdvice, totalLossAdvice } from "./advice";
@@ -14,6 +15,7 @@ import { foreignPeersIn, isProblem, isUnhealthy, outcomeOf, reasonsOf } from "./
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumRemedies, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
+import { outdatedIn, outdatedOutage } from "./outdated-verdict";
 import {
   canWrite,
   type JudgedAlarm,
@@ -40,7 +42,7 @@ export const verdictKinds = [
   "degraded",
   /** The cluster has a quorum, but does not accept or complete writes. */
   "read-only",
-  /** At least half of the voting members are unreachable, or an election is in progress. */
+  /** At least half of the voting members are unreachable or outdated, or an election is in progress. */
   "no-quorum",
   /** The members have not reported their status yet. */
   "unknown",
@@ -300,15 +302,22 @@ function* corruption({ members, alarms, deployment }: Cluster): Generator<Verdic
 /** The states in which no write succeeds. */
 function* outages(cluster: Cluster): Generator<Verdict> {
   const { own, voters, fenced, answering, absences, managed, deployment } = cluster;
-  if (cluster.spare < 0) {
+  const isLeaderless = [own, ...answering].every(({ leader }) => leader === undefined);
+  const outage = isLeaderless ? outdatedOutage(cluster) : undefined;
+  if (outage !== undefined || cluster.spare < 0) {
     const down = voters.filter((voter) => !isFresh(voter));
+    // Forcing this member would revive a cluster that has been replaced.
+    const isReplaced = managed?.waiting.some(({ reason }) => reason === "other-cluster") === true;
     // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
     const remedies: Remedies = foreignPeersIn(cluster.conditions)
       ? { safe: [] }
-      : lostQuorumRemedies(managed, deployment, down, own.name, own.isForceSpent);
+      : outage === undefined || isReplaced
+        ? lostQuorumRemedies(managed, deployment, down, own.name, own.isForceSpent)
+        : outage.remedies;
     const lost = verdict(
       "no-quorum",
-      `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${majorityOf(voters.length)}.`,
+      outage?.sentence ??
+        `Writes fail. Only ${answering.length} of ${plural(voters.length, "voting member")} can ${fenced.length === 0 ? "be reached" : "vote"}; quorum is ${majorityOf(voters.length)}.`,
       [
         ...(fenced.length === 0 ? [] : absences),
         ...remedies.safe,
@@ -316,10 +325,12 @@ function* outages(cluster: Cluster): Generator<Verdict> {
         "Data may be stale: if only the network is down, the other members may still accept writes.",
       ],
     );
-    yield { ...lost, remedies };
+    yield { ...lost, remedies, ...(outage && { cause: "outdated" }) };
   }
-  if ([own, ...answering].every(({ leader }) => leader === undefined))
-    yield verdict("no-quorum", "There is no leader; an election is in progress.", absences);
+  if (isLeaderless) {
+    const outdated = outdatedIn(cluster).map((one) => `${outdatedText([named([one])])}.`);
+    yield verdict("no-quorum", "There is no leader; an election is in progress.", [...outdated, ...absences]);
+  }
   const blocked = blockedWrites(
     cluster.serving,
     cluster.alarms,

@@ -44,7 +44,7 @@ export function availabilityConditions(
     ),
   );
   return [
-    quorum(report, deployment),
+    outdatedQuorum(report) ?? quorum(report, deployment),
     ...managedMode(report),
     ...problemsOr(raised, noAlarms),
     clients(report),
@@ -52,6 +52,11 @@ export function availabilityConditions(
     ...ports(answering, doctor?.problems, members.length),
     versions(answering, doctor !== undefined),
   ];
+}
+
+/** Only the verdict knows whose votes do not count. */
+function outdatedQuorum({ verdict: { cause, sentence, reasons } }: ClusterReport): Condition | undefined {
+  return cause === "outdated" ? critical("quorum", sentence, reasons.join(" ")) : undefined;
 }
 
 function quorum(
