@@ -11,7 +11,7 @@ import type { BootstrapIo } from "./choose-bootstrap";
 import { addressesOf } from "./discovery";
 import { isNewer } from "./managed/forcing";
 import { Volume } from "./managed/volume";
-import { findSurvivors } from "./survivors";
+import { findSurvivors, isQuorum } from "./survivors";
 
 type Options = Pick<
   ServerOptions,
@@ -46,17 +46,18 @@ export async function refuseCopy(
 export async function prepareForce(data: ForcedData, options: Options, io: Io): Promise<void> {
   const { identity, members, end, record } = data;
   const own = members.find(({ ID }) => ID === identity.memberId)?.peerURLs ?? [];
-  const { answers, hasQuorum } = await findSurvivors(
+  const { answers } = await findSurvivors(
     identity,
     members.flatMap(({ peerURLs }) => peerURLs),
     io,
   );
   // This process does not serve the member list yet, so a response at its stored URL comes from the original.
   const isCopy = answers.some(({ peerUrl }) => own.includes(peerUrl)) || !(await mayBeAt(own, options, io));
-  if (!isCopy && hasQuorum) {
+  const voting = answers.filter(({ isOutdated }) => isOutdated !== true);
+  if (!isCopy && isQuorum(voting)) {
     throw new Error(
       "--force-new-cluster would split the cluster, which has a quorum at " +
-        `${answers.map(({ peerUrl }) => peerUrl).join(", ")}; remove the flag, or stop those members first`,
+        `${voting.map(({ peerUrl }) => peerUrl).join(", ")}; remove the flag, or stop those members first`,
     );
   }
   const newer = answers.find(({ logEnd }) => logEnd !== undefined && isNewer(logEnd, end));

@@ -22,12 +22,16 @@ export async function findSurvivors(
   answers.push(
     ...(await ask(others.flatMap(({ peerUrls }) => peerUrls).filter((url) => !urls.includes(url)))),
   );
-  const hasQuorum = answers.some(({ members }) => {
+  return { answers, hasQuorum: isQuorum(answers) };
+}
+
+/** Whether the members that gave `answers` are a majority of the voters that one of them knows. */
+export function isQuorum(answers: readonly PeerAnswer[]): boolean {
+  return answers.some(({ members }) => {
     const voters = members.filter(({ isLearner }) => !isLearner);
     const running = voters.filter(({ peerUrls }) =>
       answers.some(({ peerUrl }) => peerUrls.includes(peerUrl)),
     );
     return isMajority(running.length, voters.length);
   });
-  return { answers, hasQuorum };
 }

@@ -122,6 +122,7 @@ function peerPages(member: Member): PeerPages {
     clusterId: member.clusterId,
     memberId: member.id,
     logEnd: () => `${member.raft.briefStatus().lastTerm}-${member.raft.briefStatus().lastIndex}`,
+    isOutdated: () => member.raft.briefStatus().outdated.includes(member.id),
     versions: () => versionsOf(member),
     clientUrls: () => member.state.cluster.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],
     // Each initial member is added by its own log entry in `foundingTerm`. So the list may be incomplete

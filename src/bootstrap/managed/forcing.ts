@@ -15,6 +15,24 @@ export function isNewer(one: LogEnd, other: LogEnd): boolean {
   return one.term === other.term ? one.index > other.index : one.term > other.term;
 }
 
+type RunningPeer = Pick<Hello, "name" | "peerUrls"> & NonNullable<Hello["cluster"]>;
+
+function runningIn(clusterId: string | undefined, hellos: readonly Hello[]): RunningPeer[] {
+  return [...new Map(hellos.map((one) => [one.incarnation, one])).values()].flatMap(
+    ({ name, peerUrls, cluster }) =>
+      cluster !== undefined && cluster.id === clusterId ? [{ name, peerUrls, ...cluster }] : [],
+  );
+}
+
+/** The peers whose votes count (R18), if they are a majority. Otherwise empty. */
+function quorumAmong(peers: readonly RunningPeer[]): RunningPeer[] {
+  const voters = peers.filter(
+    ({ peerUrls, voterUrls, isOutdated }) =>
+      isOutdated !== true && voterUrls.some((url) => peerUrls.includes(url)),
+  );
+  return voters.some(({ voterUrls }) => isMajority(voters.length, voterUrls.length)) ? voters : [];
+}
+
 /** Why forcing the member `own`, whose log ends at `end`, would split its cluster or discard writes. */
 export function forceRefusal(
   clusterId: string,
@@ -26,9 +44,7 @@ export function forceRefusal(
     reason: "configuration",
     message: `--force-new-cluster-on ${why}`,
   });
-  const peers = [...new Map([...answers.values()].map((one) => [one.incarnation, one])).values()].flatMap(
-    ({ name, peerUrls, cluster }) => (cluster?.id === clusterId ? [{ name, peerUrls, ...cluster }] : []),
-  );
+  const peers = runningIn(clusterId, [...answers.values()]);
   const leader = peers.find(({ isLeader }) => isLeader);
   if (leader !== undefined) {
     return refusal(
@@ -36,8 +52,10 @@ export function forceRefusal(
         "remove the flag and restart",
     );
   }
-  const voters = peers.filter(({ peerUrls, voterUrls }) => voterUrls.some((url) => peerUrls.includes(url)));
-  if (voters.some(({ voterUrls }) => isMajority(voters.length, voterUrls.length))) {
+  const voters = quorumAmong(peers);
+  // A refusal is final, so `forceDelay` first lets them find out whether their votes count.
+  if (voters.some(({ isElecting }) => isElecting)) return undefined;
+  if (voters.length > 0) {
     return refusal(
       `would split the cluster, which had a quorum (${voters.map(({ name }) => name).join(", ")}) when this ` +
         "member started; remove the flag and restart",
@@ -74,7 +92,11 @@ export function forceDelay(
   others: readonly Hello[],
   waitedMs: number,
 ): Waiting | undefined {
-  const starting = others.filter(({ isStarting }) => isStarting === true).map(({ name }) => name);
+  const isUndecided = ({ cluster }: Hello): boolean =>
+    quorumAmong(runningIn(cluster?.id, others)).some(({ isElecting }) => isElecting);
+  const starting = others
+    .filter((one) => one.isStarting === true || isUndecided(one))
+    .map(({ name }) => name);
   const isComplete = found.problem === undefined && found.failures.size === 0 && others.length > 0;
   const mayHaveData = !isComplete || others.some(({ volume }) => volume !== "empty");
   if (starting.length === 0 && waitedMs >= (mayHaveData ? listenMs : listenMsMin)) return undefined;

@@ -70,7 +70,7 @@ function storedFields(note: VolumeNote): Pick<Hello, "promise" | "founded" | "re
 
 /** What a running member reports about its cluster, and about the member with the id `about`. */
 export function clusterReportOf(member: Member, forkId: string, about: string | undefined): Hello["cluster"] {
-  const { lastIndex: index, lastTerm: term } = member.raft.briefStatus();
+  const { lastIndex: index, lastTerm: term, outdated } = member.raft.briefStatus();
   const { voters } = member.state.cluster.configuration();
   return {
     id: hexId(member.clusterId),
@@ -80,6 +80,8 @@ export function clusterReportOf(member: Member, forkId: string, about: string | 
       .members()
       .flatMap(({ isLearner, peerURLs }) => (isLearner ? [] : peerURLs.slice(0, 1))),
     logEnd: { index, term },
+    ...(outdated.includes(member.id) && { isOutdated: true }),
+    ...(member.managed.isElecting && { isElecting: true }),
     forkId,
     isRemoved: about !== undefined && member.state.cluster.isRemoved(idOf(about)),
   };

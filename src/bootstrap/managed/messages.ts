@@ -90,6 +90,10 @@ export const HelloShape = Type.Object({
       voterUrls: Type.Array(Type.String()),
       /** Absent in release 0.3.0. */
       logEnd: Type.Optional(LogEndShape),
+      /** True if an election has shown that its log is an old copy. This and the next field are absent up to release 0.7.0. */
+      isOutdated: Type.Optional(Type.Boolean()),
+      /** True while it has no leader, and may not know yet whether it is outdated. */
+      isElecting: Type.Optional(Type.Boolean()),
       /** The id of the latest forced recovery that its data descends from, or "". */
       forkId: Type.String({ default: "" }),
       /** This concerns the `memberId` of the request. */

@@ -28,6 +28,8 @@ export interface PeerPages {
   members(): readonly MemberPage[] | undefined;
   /** The last entry of the Raft log, as TERM-INDEX. */
   logEnd?(): string;
+  /** Whether an election has shown that the log is an old copy. */
+  isOutdated?(): boolean;
   versions(): { readonly etcdserver: string; readonly etcdcluster: string; readonly storage: string };
   /** The client URLs to suggest to a client that connects to the peer port by mistake. */
   clientUrls(): readonly string[];

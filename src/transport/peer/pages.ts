@@ -41,6 +41,7 @@ export class PeerPageServer {
       ["x-etcd-cluster-id", hexId(pages.clusterId)],
       ["keelson-member", hexId(pages.memberId ?? noMember)],
       ["keelson-log-end", pages.logEnd?.() ?? ""],
+      ...(pages.isOutdated?.() === true ? [["keelson-outdated", "true"] as const] : []),
     ]);
   }
 
