@@ -29,7 +29,7 @@ const wordsBySubject = {
   quotas: "quota space scheduling shared-pool full-disk",
   release: "release/ src/build compat/package",
   replication: `src/consensus/ src/member/ test/sim/ test/check/ end-to-end peer-methods faults/catch-up faults/history
-    faults/network faults/scenarios damaged-leader`,
+    faults/network faults/scenarios faults/old-copies damaged-leader`,
   rest: "/rest/ /rest- test/parity/",
   restore: "restore snapshot disaster backup/recovery backup/replay",
   safeguards: "safeguard rollback service/records",
