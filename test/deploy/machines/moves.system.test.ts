@@ -3,6 +3,7 @@ import { expect } from "bun:test";
 import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { noteIn } from "../../../src/config/stored-member";
+import { receiptsIntervalMs } from "../../../src/member/membership/receipts";
 import { which } from "../../tools/install";
 import { isFullLevel } from "../../tools/level";
 import { isolatedTest } from "../containers/isolation";
@@ -17,6 +18,7 @@ function machineTest(name: string, count: number, scenario: (cluster: ReadmeClus
 const fullLevelTest: typeof machineTest = isFullLevel ? machineTest : () => {};
 
 const withPeers = (...peers: string[]): string => readmeCommand.replace(founders.join(), peers.join());
+const movedCommand = withPeers("db-1", "db-2", "db-4");
 
 function copy(cluster: ReadmeCluster, from: string, to: string): void {
   cpSync(cluster.on(from).home, cluster.on(to).home, { recursive: true });
@@ -27,6 +29,8 @@ function untilMembersStored({ home }: Machine): Promise<void> {
   return eventually(async () => expect(noteIn(join(home, "default.keelson")).members).toHaveLength(3));
 }
 
+const leftBehind =
+  "db-3 is registered at https://db-4:2380, where the other members do not reach this process";
 const decided = /lists no|admitted as a learner|opened the state database|cannot add/;
 
 /** Waits until the machine has decided, and expects that it stays out with a message that contains `text`. */
@@ -59,7 +63,7 @@ async function startCopyFirst(cluster: ReadmeCluster, flags = ""): Promise<void>
 
   // The old machine must be refused as a duplicate. A repair would let it replace db-4 during an outage.
   cluster.on("db-3").start(readmeCommand);
-  await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
+  await cluster.untilWaiting("db-3", leftBehind);
 }
 
 machineTest("a copy that starts first waits until --peers lists a current member", 5, startCopyFirst);
@@ -88,50 +92,76 @@ fullLevelTest(
     old.start(readmeCommand);
     await eventually(async () => expect(old.log().slice(length)).toContain("opened the state database"));
     await setLink("up");
-    await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
+    await cluster.untilWaiting("db-3", leftBehind);
     await eventually(async () => expect(await cluster.get("db-4", "/api/v1/kv/greeting")).toBe("hello"));
   },
 );
 
-machineTest(
+/** Leaves db-2 and the old machine db-3 running. They would be a majority, and neither has the last write. */
+async function moveAndCutPower(
+  cluster: ReadmeCluster,
+  flags: string,
+  untilRecorded: () => Promise<void>,
+): Promise<void> {
+  await cluster.start(founders, readmeCommand + flags);
+  await untilMembersStored(cluster.on("db-3"));
+  await cluster.on("db-3").stop();
+  copy(cluster, "db-3", "db-4");
+  cluster.on("db-4").start(movedCommand + flags);
+  await untilRecorded();
+  await eventually(async () => expect(await cluster.get("db-2", "/api/v1/kv/greeting")).toBe("hello"));
+  await cluster.on("db-2").stop();
+  await eventually(async () =>
+    expect(await cluster.keelson("ctl put greeting acknowledged")).toContain("OK"),
+  );
+  for (const name of ["db-1", "db-4"]) await cluster.on(name).stop();
+  for (const name of ["db-2", "db-3"]) cluster.on(name).start(readmeCommand + flags);
+}
+
+async function expectRecovery(cluster: ReadmeCluster, flags: string): Promise<void> {
+  cluster.on("db-1").start(readmeCommand + flags);
+  cluster.on("db-4").start(movedCommand + flags);
+  for (const name of ["db-1", "db-2", "db-4"])
+    await eventually(async () => expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("acknowledged"));
+  await cluster.untilWaiting("db-3", leftBehind);
+
+  // The old machine has the member's host name, but must not keep the member from restarting.
+  await cluster.on("db-4").stop();
+  cluster.on("db-4").start(movedCommand + flags);
+  await eventually(async () => expect(await cluster.get("db-4", "/readyz")).toBe("ok\n"));
+}
+
+fullLevelTest(
   "the data that a moved member left behind does not vote after a power cut",
   4,
   async (cluster) => {
-    await cluster.start();
-    await untilMembersStored(cluster.on("db-3"));
-    await cluster.on("db-3").stop();
-    copy(cluster, "db-3", "db-4");
-    const movedCommand = withPeers("db-1", "db-2", "db-4");
-    cluster.on("db-4").start(movedCommand);
+    await moveAndCutPower(cluster, "", async () => {
+      await eventually(async () =>
+        expect(await cluster.keelson("ctl member list")).toContain("https://db-4:2380"),
+      );
+      await Bun.sleep(receiptsIntervalMs + 3_000);
+    });
+    await cluster.untilWaiting("db-2", "db-3 is outdated");
+    await expectRecovery(cluster, "");
+  },
+);
+
+machineTest(
+  "below feature level 9, the data that a moved member left behind is rejected",
+  4,
+  async (cluster) => {
+    const held = " --hold-feature-level 8";
     // Only a snapshot shows when the leader has recorded the move.
     const snapshot = join(cluster.on("db-2").home, "snapshot.db");
-    await eventually(async () => {
-      const connection = `--cluster-secret-file cluster.secret --endpoints ${urlOf("db-1")}`;
-      await cluster.on("db-2").run(`keelson ctl snapshot save ${snapshot} ${connection} 2>&1`);
-      expect(/acknowledged\\+":\{/.test(readFileSync(snapshot, "latin1"))).toBe(true);
-    });
-    await eventually(async () => expect(await cluster.get("db-2", "/api/v1/kv/greeting")).toBe("hello"));
-    await cluster.on("db-2").stop();
-    await eventually(async () =>
-      expect(await cluster.keelson("ctl put greeting acknowledged")).toContain("OK"),
+    const connection = `--cluster-secret-file cluster.secret --endpoints ${urlOf("db-1")}`;
+    await moveAndCutPower(cluster, held, () =>
+      eventually(async () => {
+        await cluster.on("db-2").run(`keelson ctl snapshot save ${snapshot} ${connection} 2>&1`);
+        expect(/acknowledged\\+":\{/.test(readFileSync(snapshot, "latin1"))).toBe(true);
+      }),
     );
-    for (const name of ["db-1", "db-4"]) await cluster.on(name).stop();
-
-    // These two would be a majority, and neither has the last write.
-    for (const name of ["db-2", "db-3"]) cluster.on(name).start(readmeCommand);
-    await cluster.untilWaiting("db-3", "its data is from before the member moved");
-    cluster.on("db-1").start(readmeCommand);
-    cluster.on("db-4").start(movedCommand);
-    for (const name of ["db-1", "db-2", "db-4"])
-      await eventually(async () =>
-        expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("acknowledged"),
-      );
-    await cluster.untilWaiting("db-3", "which is running at https://db-4:2380");
-
-    // The old machine has the member's host name, but must not keep the member from restarting.
-    await cluster.on("db-4").stop();
-    cluster.on("db-4").start(movedCommand);
-    await eventually(async () => expect(await cluster.get("db-4", "/readyz")).toBe("ok\n"));
+    await cluster.untilWaiting("db-3", "acknowledged entries that this log lacks");
+    await expectRecovery(cluster, held);
   },
 );
 
@@ -171,6 +201,7 @@ fullLevelTest(
   async (cluster) => {
     const copies = ["db-4", "db-5", "db-6"];
     await cluster.start();
+    for (const name of founders) await untilMembersStored(cluster.on(name));
     for (const name of founders) await cluster.on(name).stop();
     for (const [at, name] of founders.entries()) copy(cluster, name, copies[at]!);
     for (const name of ["db-1", "db-2"]) cluster.on(name).start(readmeCommand);
