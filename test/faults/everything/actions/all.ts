@@ -142,6 +142,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "trouble-collector": outside.troubleCollector,
   "hold-and-release-level": upgrades.holdAndReleaseLevel,
   "hold-level-too-late": upgrades.holdLevelTooLate,
+  "roll-back-in-power-cut": volumes.rollBackInPowerCut,
 };
 
 export const actionNames = Object.keys(actions);

@@ -1,5 +1,6 @@
 /** Scaling, repairs, and mistakes with volumes. */
 import { cpSync, renameSync, rmSync } from "node:fs";
+import { receiptsIntervalMs } from "../../../../src/member/membership/receipts";
 import type { ManagedJson } from "../../../../src/rest/operations/managed";
 import type { ClusterMember } from "../../../tools/cluster";
 import { readiness } from "../../../tools/managed-cluster";
@@ -221,6 +222,45 @@ export const rollBackVolume: Action = {
     renameSync(snapshot, member.dataDir);
     members.willBeRepaired(member);
     await members.launch(member);
+  },
+};
+
+/**
+ * A volume is restored after a power cut, and starts first, together with a member that has missed a write. The snapshot
+ * is old enough for the manual's guarantee: all members have run for longer than it takes to record the receipts.
+ */
+export const rollBackInPowerCut: Action = {
+  isCalm: true,
+  async run(world) {
+    const { members, epoch, journal, rng } = world;
+    const restored = anyToRepair(world);
+    const others = members.serving.filter((one) => one !== restored);
+    const [newest, behind] = shuffled(rng, others) as [ClusterMember, ClusterMember];
+    const snapshot = `${restored.dataDir}-snapshot`;
+    await members.stop(restored);
+    cpSync(restored.dataDir, snapshot, { recursive: true });
+    await members.launch(restored);
+    await epoch.write(restored);
+    await journal.linger(receiptsIntervalMs + 3_000);
+    for (const member of others) await epoch.checkKept(member);
+    await members.stop(behind);
+    await epoch.write(newest);
+    await members.stopAll([newest, restored]);
+    journal.note(`roll back ${restored.name}`);
+    rmSync(restored.dataDir, { recursive: true });
+    renameSync(snapshot, restored.dataDir);
+    members.willBeRepaired(restored);
+    const logged = behind.server!.log().length;
+    await members.launchAll([restored, behind]);
+    const [outcome] = await journal.until(
+      "an election ends",
+      () =>
+        /\S+ is outdated|elected leader|leads the cluster/.exec(behind.server!.log().slice(logged)) ??
+        undefined,
+    );
+    journal.check("mistake has no effect", outcome.endsWith("outdated") ? [] : ["an old copy has voted"]);
+    await members.launch(newest);
+    await epoch.checkKept(behind);
   },
 };
 
