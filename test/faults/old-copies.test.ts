@@ -40,7 +40,7 @@ class Site implements AsyncDisposable {
     });
   }
 
-  static async start(mode: Mode, size = 3): Promise<Site> {
+  static async create(mode: Mode, size = 3): Promise<Site> {
     const site = new Site(mode, size);
     for (let at = 0; at < size; at++) {
       const port = await site.network.forward(`m${at + 1}`, () => site.targets[at]!, "peers");
@@ -48,6 +48,11 @@ class Site implements AsyncDisposable {
       site.targets.push((await site.cluster.newMember()).peerPort);
     }
     site.cluster.founders = [...site.cluster.members];
+    return site;
+  }
+
+  static async start(mode: Mode, size = 3): Promise<Site> {
+    const site = await Site.create(mode, size);
     await site.start(...site.members);
     await write(site.members, "old");
     return site;
@@ -314,6 +319,17 @@ describe.concurrent("old copies", () => {
     await site.cluster.kill();
     await site.start(...site.members);
     await write(site.members, "later");
+  });
+
+  test("intact managed members that all get new addresses continue", async () => {
+    await using site = await Site.start("managed");
+    await recordReceipts(site.members);
+    await writeAndCutPower(site.members);
+    await using renumbered = await Site.create("managed");
+    for (const [at, { dataDir }] of site.members.entries())
+      cpSync(dataDir, renumbered.members[at]!.dataDir, { recursive: true });
+    await renumbered.launch(renumbered.members);
+    for (const member of renumbered.members) expect(await read(member)).toBe("acknowledged");
   });
 
   test("managed members whose volumes were all restored continue with the newest data", async () => {
