@@ -146,7 +146,7 @@ export interface MemberBounds {
   readonly bulkEntryBytes: number;
   /** The smallest piece in which a snapshot is downloaded. */
   readonly snapshotPieceBytes: number;
-  /** The shortest time between two records of receipts. */
+  /** The usual time between two records of receipts. */
   readonly receiptsIntervalMs: number;
 }
 

@@ -11,12 +11,13 @@ import { receiptsKind, receiptsName } from "../../state/receipts-record";
 import type { StateMachine } from "../../state/state-machine";
 import type { ConsensusLoop } from "../loop";
 import type { Uses } from "../parts";
-import type { LogEnd } from "../ports";
+import type { LogEnd, Peers } from "../ports";
 
-/** The shortest time between two records. A copy of a disk that is younger than this may go unnoticed. */
+/** The usual time between two records. A copy of a disk that is younger than this may go unnoticed. */
 export const receiptsIntervalMs = 10_000;
 
-interface ReceiptsParts extends Uses<"clock"> {
+interface ReceiptsParts extends Uses<"self" | "clock"> {
+  readonly peers: Pick<Peers, "activeSinceMs">;
   readonly raft: Pick<Raft, "briefStatus" | "newestReceipts" | "setReceipts">;
   readonly state: Pick<StateMachine, "namedRecords" | "featureLevel" | "appliedIndex" | "appliedTerm">;
   readonly loop: Pick<ConsensusLoop, "persistCommit">;
@@ -37,6 +38,11 @@ export class RecordedReceipts {
   /** Each voter should have a receipt that reaches this entry. The record itself needs none, so an idle cluster writes nothing. */
   #wantedIndex: LogIndex;
   #proposedAtMs: number;
+  /**
+   * The voters that were down at this leader's last record, and the applied index then. Their disks may have been copied
+   * long ago, and the next member may be stopped as soon as they are back. So their next receipt does not wait.
+   */
+  #absent: { readonly ids: readonly MemberId[]; readonly index: LogIndex } | undefined;
 
   constructor(private readonly parts: ReceiptsParts) {
     this.#appliedIndex = this.#wantedIndex = parts.state.appliedIndex;
@@ -59,24 +65,39 @@ export class RecordedReceipts {
     this.#appliedIndex = appliedIndex;
     // The database is not synced at each commit, so this member would otherwise forget the receipts in a power failure.
     if (hasNewRecord) loop.persistCommit(appliedIndex);
+    if (this.#absent !== undefined) this.check();
   }
 
   /** Must be called every second. */
   check(): void {
-    const { raft, state, clock, intervalMs, proposeQuietly } = this.parts;
-    if (state.featureLevel < receiptsLevel || clock.monotonicMs() - this.#proposedAtMs < intervalMs) return;
+    const { self, raft, state, clock, peers, intervalMs, proposeQuietly } = this.parts;
     const { role, term, configuration } = raft.briefStatus();
+    if (role !== "leader") this.#absent = undefined;
     // A new leader may not have applied the latest record yet. A sole voter has nobody to compare its log with.
-    if (role !== "leader" || state.appliedTerm !== term || configuration.voters.length < 2) return;
+    const mayRecord = role === "leader" && state.appliedTerm === term && configuration.voters.length >= 2;
+    if (!mayRecord || state.featureLevel < receiptsLevel) return;
     const newest = [...raft.newestReceipts()];
-    if (!newest.some(([id, { index }]) => this.#isDue(id, index))) return;
+    const hasWaited = clock.monotonicMs() - this.#proposedAtMs >= intervalMs;
+    if (
+      !newest.some(([id, { index }]) => this.#isBack(id, index) || (hasWaited && this.#isBehind(id, index)))
+    )
+      return;
     this.#proposedAtMs = clock.monotonicMs();
+    const ids = configuration.voters.filter((id) => id !== self && peers.activeSinceMs(id) === undefined);
+    this.#absent = ids.length === 0 ? undefined : { ids, index: state.appliedIndex };
     const rows = newest.map(([id, receipt]) => ({ memberId: hexId(id), ...receipt }));
     const value = state.namedRecords.changeOf(receiptsKind, receiptsName, rows, { byMember: true });
     void proposeQuietly({ case: "record", value }, term);
   }
 
-  #isDue(id: MemberId, newestIndex: LogIndex): boolean {
+  #isBack(id: MemberId, newestIndex: LogIndex): boolean {
+    const absent = this.#absent;
+    const hasCaughtUp = absent !== undefined && absent.ids.includes(id) && newestIndex > absent.index;
+    // With half a connection it would stay absent, and each record would cause the next one.
+    return hasCaughtUp && this.parts.peers.activeSinceMs(id) !== undefined;
+  }
+
+  #isBehind(id: MemberId, newestIndex: LogIndex): boolean {
     const recordedIndex = this.#receipts.get(id)?.index ?? 0;
     return newestIndex > recordedIndex && recordedIndex < this.#wantedIndex;
   }

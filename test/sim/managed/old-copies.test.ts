@@ -135,6 +135,21 @@ test("the cluster recovers with the newest data if all volumes are restored, fro
   });
 });
 
+test("a member that was down gets a receipt as soon as it has caught up", () => {
+  play({ putsPerSecond: 8 }, (story, simulation) => {
+    const [machine, other] = story.followers as [Machine, Machine];
+    simulation.restart(machine, false, never);
+    const { last } = machine.image();
+    const recorded = (id: bigint) => other.member!.receipts.of(id)?.index ?? 0;
+    simulation.pass(2 * receiptsIntervalMs);
+    // It returns right after a record, so the next regular one is a whole interval away.
+    const before = recorded(other.member!.id);
+    story.until(() => recorded(other.member!.id) > before);
+    story.start(machine);
+    story.until(() => recorded(last!.id) > last!.lastIndex, receiptsIntervalMs - 500);
+  });
+});
+
 test("an idle cluster records no receipts", () => {
   play({}, (story, simulation) => {
     simulation.quietUntilMs = never;
