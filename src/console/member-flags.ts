@@ -1,7 +1,13 @@
 /** The flags that a new member needs to fit into this cluster, derived from the settings of this member. */
 import { dirname, join } from "node:path";
 import type { ClusterView } from "../service/status/cluster-status";
-import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../service/status/settings";
+import {
+  holdFlag,
+  inheritedSettings,
+  isCredentialFile,
+  type Setting,
+  splitAtName,
+} from "../service/status/settings";
 import { shellQuoted } from "./components/values";
 import type { StoreAccess } from "./page";
 
@@ -20,9 +26,10 @@ export const isSecure = (url: string): boolean => url.startsWith("https:");
 const valueOf = ({ settings }: Model, flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
 
-/** One line of a shell command for each setting. */
+/** One line of a shell command for each setting. The command must begin with `startWords`. */
 export function memberFlags(model: Model, name: string, clientUrl: string, peerUrl: string): string[] {
-  const lines = inheritedSettings(model.settings).map(({ name: flag, value }) => {
+  const inherited = inheritedSettings(model.settings).filter((one) => one.name !== holdFlag);
+  const lines = inherited.map(({ name: flag, value }) => {
     if (value === "true") return `--${flag}`;
     if (value === "false") return `--${flag}=false`;
     return `--${flag} ${shellQuoted(isCredentialFile(flag) ? splitAtName(value, model.name).join(name) : value)}`;

@@ -1,5 +1,6 @@
 /** Texts about members that several pages use. */
 import type { ClusterView, MemberView } from "../service/status/cluster-status";
+import { startWords } from "../service/status/settings";
 import { isFresh, roleLabels, roleOf } from "../service/status/member-state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
@@ -124,7 +125,7 @@ export function joinCommand(
   };
   const [client, peer] = [shellQuoted(clientUrl), shellQuoted(ownPeerUrl)];
   return [
-    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(memberAddress?.dataDirectory ?? `${name}.keelson`)}`,
+    `${startWords(model.settings)} --name ${shellQuoted(name)} --data-dir ${shellQuoted(memberAddress?.dataDirectory ?? `${name}.keelson`)}`,
     `--join ${shellQuoted(clusterUrl)}`,
     `--listen-client-urls ${listenUrls(client)} --advertise-client-urls ${client}`,
     `--listen-peer-urls ${listenUrls(peer)} --initial-advertise-peer-urls ${peer}`,

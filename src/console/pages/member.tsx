@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The page of one member: its state, its replication and its settings. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
+import { startWords } from "../../service/status/settings";
 import type { MemberStatus } from "../../service/status/member-status";
 import { comparableSettings, type Setting } from "../../service/status/settings";
 import { Problem } from "../../api/http/problem";
@@ -243,12 +244,13 @@ function startCommand(request: PageRequest, view: ClusterView, added: MemberView
     ...added.peerUrls.map((url) => `${name}=${url}`),
   ].join(",");
   const peerUrls = added.peerUrls.join(",");
+  const model = modelOf(view, request);
   return [
-    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(`${name}.keelson`)}`,
+    `${startWords(model.settings)} --name ${shellQuoted(name)} --data-dir ${shellQuoted(`${name}.keelson`)}`,
     `--initial-cluster-state existing --initial-cluster ${shellQuoted(cluster)}`,
     `--listen-peer-urls ${shellQuoted(listenUrls(peerUrls))} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
     `--listen-client-urls ${shellQuoted(listenUrls(clientUrl))} --advertise-client-urls ${shellQuoted(clientUrl)}`,
-    ...memberFlags(modelOf(view, request), name, clientUrl, peerUrls),
+    ...memberFlags(model, name, clientUrl, peerUrls),
   ].join(" \\\n  ");
 }
 

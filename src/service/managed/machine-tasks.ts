@@ -197,13 +197,14 @@ function onNewMachine(cluster: Cluster, chosen: string | undefined, isRepair: bo
     { ...cluster, settings: moved },
     { peers, ...(chosen && { name }), ...own },
     chosen ? shellQuoted(chosen) : ownNameInShell,
+    isService ? `${install} --` : undefined,
   );
   return [
     ...notes.flatMap((text) => (text ? { text } : [])),
     ...(copies.size === 0 ? [] : [copying]),
     {
       text: `On ${name}, ${isService ? "install the service" : "start the member"} from your home directory:`,
-      command: isService ? command.replace("keelson", `${install} --`) : command,
+      command,
       machines: [name],
     },
   ];

@@ -46,6 +46,14 @@ test("the password files of the setup file are copied too, and the only command 
   expect(commands).toEqual(["keelson --peers db-1,db-2 --cluster-size 4 --apply-file apply.yaml"]);
 });
 
+test("a held feature level is passed as the variable, which the previous release accepts too", () => {
+  const { commands } = growing("--peers db-1,db-2 --hold-feature-level 8", [
+    "http://db-1:2380",
+    "http://db-2:2380",
+  ]);
+  expect(commands).toEqual(["KEELSON_HOLD_FEATURE_LEVEL=8 keelson --peers db-1,db-2 --cluster-size 4"]);
+});
+
 test("Compose gets new services", () => {
   const line = "--peers db-1,db-2 --cluster-secret-file /etc/keelson/secrets/shared/cluster-secret";
   const { instructions, commands } = growing(line, ["http://db-1:2380", "http://db-2:2380"]);

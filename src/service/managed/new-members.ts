@@ -5,7 +5,14 @@ import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../base/net/loop
 import { shellQuoted } from "../../base/text/shell-words";
 import { secrecyOf } from "../../config/settings";
 import type { Member } from "../../proto/gen/etcd/rpc_pb";
-import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../status/settings";
+import {
+  holdFlag,
+  inheritedSettings,
+  isCredentialFile,
+  type Setting,
+  splitAtName,
+  startWords,
+} from "../status/settings";
 
 export interface NewMembers {
   readonly instructions: readonly string[];
@@ -68,11 +75,15 @@ function peersOf({ settings, usesDns, members }: Omit<Growth, "count">): string 
         .join();
 }
 
-/** `newName` is already quoted. It replaces this member's name in the paths of its own files. */
+/**
+ * `newName` is already quoted. It replaces this member's name in the paths of its own files. `installer` is a command
+ * that takes all settings as flags, and is absent if the member is started directly.
+ */
 export function commandOf(
   growth: Omit<Growth, "count">,
   own: Readonly<Record<string, string>>,
   newName: string,
+  installer?: string,
 ): string {
   const ownName = valueOf(growth.settings, "name")!;
   const flagOf = ({ name, value }: Setting): string => {
@@ -88,7 +99,10 @@ export function commandOf(
     ...Object.entries(first).map(([name, value]) => ({ name, value })),
     ...inheritedSettings(growth.settings).filter(({ name }) => !(name in first)),
   ];
-  return ["keelson", ...flags.map(flagOf)].join(" ");
+  if (installer !== undefined) return [installer, ...flags.map(flagOf)].join(" ");
+  return [startWords(growth.settings), ...flags.filter(({ name }) => name !== holdFlag).map(flagOf)].join(
+    " ",
+  );
 }
 
 /** The settings among `flags` that the operator has given. */
