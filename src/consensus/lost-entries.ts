@@ -21,8 +21,8 @@ export class LostEntriesError extends InvariantError {
   constructor(id: MemberId, position?: Position) {
     const finding = findingOf(position);
     const remedy =
-      `remove member ${hexId(id)} from the cluster and add it again with an empty data directory. If this is a ` +
-      `copy of a running member's data directory, empty only the copy. ${keepData}`;
+      "if the member has moved or runs elsewhere, stop this copy and empty only its data directory. Otherwise " +
+      `remove member ${hexId(id)} from the cluster and add it again with an empty data directory. ${keepData}`;
     super(`this member ${finding}, so its disk has lost data or was restored from an old copy; ${remedy}`);
     this.finding = finding;
     this.remedy = remedy;

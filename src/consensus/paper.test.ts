@@ -574,7 +574,7 @@ describe("Bounds", () => {
     back.hear(heartbeat(0));
     back.hear(heartbeat(1));
     expect(() => back.hear(heartbeat(2))).toThrow(
-      "acknowledged log entry 2, but its log ends at 1, so its disk has lost data or was restored from an old copy; remove member 1 ",
+      "acknowledged log entry 2, but its log ends at 1, so its disk has lost data or was restored from an old copy; if the member has moved",
     );
   });
 

@@ -281,7 +281,7 @@ describe.concurrent("old copies", () => {
     const force =
       mode === "static" ? "m3 with --force-new-cluster" : "all members with --force-new-cluster-on=m3";
     const advice = new RegExp(
-      `m2 is outdated: its data is an old copy.* Start m1,.* restart ${force}\\..* Do not force a recovery on m2`,
+      `m2 is outdated: its data is an old copy.* Start m1,.* on another machine.* restart ${force}\\..* Do not force a recovery on m2`,
     );
     for (const member of [restored, behind]) {
       const isLogged = () => /m2 is outdated.* Start m1\. .*--force-new-cluster/.test(member.server!.log());

@@ -99,6 +99,6 @@ test("an outdated copy of a static member names its remedy, and no bug", async (
   renameSync(`${first.dataDir}-copy`, first.dataDir);
   const { code, log } = await first.refused();
   expect(code).toBe(1);
-  expect(log).toMatch(/"remedy":"remove member \w+ from the cluster/);
+  expect(log).toMatch(/"remedy":"[^"]*remove member \w+ from the cluster/);
   expect(log).not.toContain("this is a bug");
 });

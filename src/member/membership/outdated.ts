@@ -19,6 +19,12 @@ export function outdatedText(names: readonly string[]): string {
     : `${listOf(names)} are outdated: their data is an old copy, so their votes do not count`;
 }
 
+/** An old machine answers in place of its member, so the member's current data may be intact on another one. */
+export function elsewhereAdvice(names: readonly string[]): string {
+  const them = names.length === 1 ? "it" : "them";
+  return `If the current data of ${listOf(names)} still exists, for example on another machine, start ${them} with that data`;
+}
+
 /** The members whose start would allow an election. Outdated ones help only if all voters take part. */
 export function membersToStart({ voters, outdated, unreachable, idle }: Electorate): string[] {
   const current = voters.filter((name) => !outdated.includes(name) && !idle.includes(name));
@@ -32,13 +38,10 @@ export function membersToStart({ voters, outdated, unreachable, idle }: Electora
  */
 export function outdatedAdvice(electorate: Electorate, force: string): string {
   const missing = membersToStart(electorate);
-  const remedy =
-    missing.length === 0
-      ? "If no leader is elected"
-      : `Start ${listOf(missing)}. If that data is permanently lost`;
+  const start = missing.length === 0 ? "" : `Start ${listOf(missing)}. `;
   return (
-    `there is no leader, and ${outdatedText(electorate.outdated)}. ${remedy}, ${force} the most up-to-date member ` +
-    "that is not outdated, which keelson status names"
+    `there is no leader, and ${outdatedText(electorate.outdated)}. ${start}${elsewhereAdvice(electorate.outdated)}. ` +
+    `If that is not possible, ${force} the most up-to-date member that is not outdated, which keelson status names`
   );
 }
 

@@ -5,6 +5,7 @@ import type { Server } from "../client-apis";
 import { runManagedServer } from "../managed/managed-server";
 import { startServer } from "../server";
 import { BootstrapError } from "../../bootstrap/choose-bootstrap";
+import { LostEntriesError } from "../../consensus/lost-entries";
 import { whyNoLibc } from "../../storage/libc";
 import { etcdLevel, keelsonVersion } from "../../base/version";
 import { exitCleanly, exitWithoutCleanup } from "./exit";
@@ -64,7 +65,8 @@ export async function serve(
   const fatal = (error: unknown): never => {
     beforeFatalExit?.(error);
     log.error("exiting because the member's state can no longer be trusted", {
-      error: describe(error, true),
+      // An old copy of a disk is not a bug, so a stack trace would only mislead.
+      error: describe(error, !(error instanceof LostEntriesError)),
       ...exitReasonOf(error, options),
     });
     return end(1);

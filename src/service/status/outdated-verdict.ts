@@ -2,7 +2,7 @@
 import { isMajority, majorityOf } from "../../base/domain/majority";
 import { listOf, plural } from "../../base/text/format";
 import { idleText, spentForceText } from "../../member/managed/lost-quorum";
-import { membersToStart, outdatedText } from "../../member/membership/outdated";
+import { elsewhereAdvice, membersToStart, outdatedText } from "../../member/membership/outdated";
 import type { ManagedState } from "../managed/state";
 import { type Deployment, forceAdvice, totalLossAdvice } from "./advice";
 import { idlePeersIn, startAdvice } from "./managed-verdict";
@@ -49,13 +49,14 @@ export function outdatedOutage(cluster: Leaderless): { sentence: string; remedie
     ...(down.length === 0
       ? []
       : [`${startAdvice(deployment, down)}, or fix the network; writes then resume.`]),
+    `${elsewhereAdvice(namesOf(outdated))}.`,
     ...(idlePeers.length === 0 ? [] : [`${idleText(idlePeers)}.`]),
   ];
   // The demo sets its members' flags itself.
   if (deployment === "demo") return { sentence, remedies: { safe } };
 
-  const condition =
-    down.length === 0 ? "If no leader is elected" : `If the data of ${listOf(missing)} is permanently lost`;
+  const lost = listOf([...new Set([...missing, ...namesOf(outdated)])]);
+  const condition = `If the current data of ${lost} is permanently lost`;
   const recovery = recoveryOn(newestOf(current), named(outdated), cluster);
   return { sentence, remedies: { ...recovery, safe, forced: `${condition}, ${recovery.forced}` } };
 }
