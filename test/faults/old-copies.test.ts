@@ -235,7 +235,9 @@ describe.concurrent("old copies", () => {
     expect(await read(behind)).toBe("acknowledged");
     if (mode === "static") {
       expect(await restored.server!.exit()).toMatchObject({ code: 1 });
-      expect(restored.server!.log()).toMatch(/was restored from an old copy; remove member .* keep a copy/);
+      expect(restored.server!.log()).toMatch(
+        /was restored from an old copy; .* remove member .* keep a copy/,
+      );
     } else {
       await until("it has a new id", async () => (await idOf(restored, newest)) !== id, patienceMs);
       await site.cluster.voters();

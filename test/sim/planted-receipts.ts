@@ -1,8 +1,10 @@
 /** Mistakes in the rule about old copies of a disk (R18). The random network of `src/consensus` finds all of them. */
-import type { PlantedBug } from "./planted-bugs";
 
 /** `seed` is for the managed simulator, and is absent if that does not find the mistake. */
-export interface ReceiptMistake extends Pick<PlantedBug, "name" | "what" | "patches"> {
+interface ReceiptMistake {
+  readonly name: string;
+  readonly what: string;
+  readonly patches: readonly ReturnType<typeof inConsensus>[];
   readonly seed?: number;
   /** A seed of the random network that has found it. */
   readonly networkSeed: number;

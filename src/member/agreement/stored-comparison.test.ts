@@ -62,6 +62,8 @@ test("with --corrupt-check-time, differing keys also raise the alarm", () => {
 test("comparisons add nothing to the log, and complete under constant writes", () => {
   const { cluster, leader } = started(3, often);
   untilAll(cluster, "verified");
+  // The entries of the start are followed by one record of receipts.
+  cluster.until(() => leader.receipts.of(leader.id));
   const { appliedIndex } = leader.state;
   cluster.clock.run(8_000);
   expect(leader.state.appliedIndex).toBe(appliedIndex);
