@@ -43,7 +43,7 @@ export function newestReceipt({ log }: Core, follower: Progress): Receipt | unde
   return follower.receipt;
 }
 
-/** What a leader knows about all voters. It acknowledges an entry itself by syncing it, which can follow the commit. */
+/** On a leader: the receipts of all voters. Its own covers only synced entries, because a commit can precede its sync. */
 export function receiptsOfVoters(core: Core): Receipts {
   const { leadership, log } = core;
   const receipts = new Map<MemberId, Receipt>();

@@ -41,7 +41,7 @@ export function onVoteRequest(core: Core, message: MessageOf<"pre-vote" | "vote"
  */
 function answerVote(core: Core, message: MessageOf<"pre-vote" | "vote">, granted: boolean): void {
   const isOutdated = lacksReceipt(core, message.receipt);
-  // Another candidate may know only an older receipt, so its request proves nothing.
+  // A passed check does not clear the mark, because this candidate may know only an older receipt.
   if (isOutdated && core.leader === noMember) core.noteOutdated(core.id, true);
   core.sendAfterPersist.push({
     kind: message.kind === "vote" ? "vote-answer" : "pre-vote-answer",

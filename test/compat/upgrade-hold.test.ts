@@ -1,4 +1,4 @@
-/** `--hold-feature-level` beside release 0.7.0, outside managed mode. `upgrade-all-features.test.ts` covers that mode. */
+/** `--hold-feature-level` in a static cluster with members of 0.7.0. `upgrade-all-features.test.ts` covers managed mode. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { newestLevel } from "../../src/base/feature-level";

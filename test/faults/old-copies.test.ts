@@ -184,7 +184,7 @@ async function idOf(member: ClusterMember, asked: ClusterMember): Promise<string
   return (await listed(asked)).find(({ name }) => name === member.name)?.id;
 }
 
-/** Leaves m1 down and the last member without the last write. `restored` run on old copies. */
+/** After a power cut, starts all members but m1. Those in `restored` use old copies, and the last one has missed a write. */
 async function restoreBesideMissing(site: Site, restored: readonly ClusterMember[]): Promise<void> {
   const restores = [];
   for (const member of restored) restores.push(await site.copy(member));

@@ -1,6 +1,6 @@
 /** Mistakes in the rule about old copies of a disk (R18). The random network of `src/consensus` finds all of them. */
 
-/** `seed` is for the managed simulator, and is absent if that does not find the mistake. */
+/** `seed` is for the managed simulator, and is absent if no seed is known to find the mistake there. */
 interface ReceiptMistake {
   readonly name: string;
   readonly what: string;

@@ -1,4 +1,4 @@
-/** How a member that `--force-new-cluster-on` names begins a fork. `forcing.ts` has the decisions. */
+/** Runs the checks for `--force-new-cluster-on`, and records the new fork. `forcing.ts` has the decisions. */
 import { join } from "node:path";
 import { hexId } from "../../base/ids";
 import { forcedFileName } from "../../member/data-directory";

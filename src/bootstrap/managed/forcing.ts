@@ -53,7 +53,7 @@ export function forceRefusal(
     );
   }
   const voters = quorumAmong(peers);
-  // A refusal is final, so `forceDelay` first lets them find out whether their votes count.
+  // A refusal is final, so do not refuse until these voters know whether they are outdated. `forceDelay` waits for that.
   if (voters.some(({ isElecting }) => isElecting)) return undefined;
   if (voters.length > 0) {
     return refusal(

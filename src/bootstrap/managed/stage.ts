@@ -32,13 +32,13 @@ export type Stage = Readonly<
 const nextKinds: Record<Stage["kind"], readonly Stage["kind"][]> = {
   // A log without a readable id is started unchecked, because the start reports what is wrong with it.
   searching: ["checking", "unusable", "refused", "starting"],
-  // It stands by if damage ended the previous process.
+  // "standing-by" follows if damage ended the previous process.
   checking: ["checking", "unusable", "refused", "starting", "standing-by"],
   starting: ["running", "unusable", "refused"],
   running: ["stopped"],
   // A member that has stopped for rivals has intact data, and is checked again.
   stopped: ["searching", "checking", "standing-by", "unusable", "refused"],
-  // It stays while it sees a leader, and otherwise returns to vote.
+  // The process remains in this stage while it sees a leader. Otherwise it restarts the member, so that it can vote.
   "standing-by": ["checking", "unusable", "refused", "standing-by", "searching"],
   unusable: ["checking", "unusable", "refused"],
   // A refusal is not checked again, because a peer's restart would hide the cause.

@@ -24,7 +24,7 @@ export function tooLateText(heldLevel: number, level: number): string {
   );
 }
 
-/** Undefined without a hold. Unless the member `isInSync`, the cluster may be above `level`. */
+/** Undefined if no level is held. A member that is not in sync cannot tell whether the cluster is already above `level`. */
 export function holdCondition(
   options: LevelOptions,
   level: number,

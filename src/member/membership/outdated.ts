@@ -4,7 +4,7 @@ import { hexId, type MemberId } from "../../base/ids";
 import { listOf } from "../../base/text/format";
 import type { Uses } from "../parts";
 
-/** The names of the voters, by what keeps them from voting. */
+/** The names of all voters, and of those that cannot vote, grouped by cause. */
 export interface Electorate {
   readonly voters: readonly string[];
   readonly outdated: readonly string[];
@@ -19,7 +19,7 @@ export function outdatedText(names: readonly string[]): string {
     : `${listOf(names)} are outdated: their data is an old copy, so their votes do not count`;
 }
 
-/** An old machine answers in place of its member, so the member's current data may be intact on another one. */
+/** An old machine answers in place of its member, so the member's current data may be intact on another machine. */
 export function elsewhereAdvice(names: readonly string[]): string {
   const them = names.length === 1 ? "it" : "them";
   return `If the current data of ${listOf(names)} still exists, for example on another machine, start ${them} with that data`;
@@ -45,7 +45,7 @@ export function outdatedAdvice(electorate: Electorate, force: string): string {
   );
 }
 
-/** An election normally ends within this time, also beside an outdated member. */
+/** An election normally ends within this time, even if a member is outdated. */
 const patienceMs = 5_000;
 
 export class OutdatedVoters {

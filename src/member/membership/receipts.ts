@@ -93,7 +93,7 @@ export class RecordedReceipts {
   #isBack(id: MemberId, newestIndex: LogIndex): boolean {
     const absent = this.#absent;
     const hasCaughtUp = absent !== undefined && absent.ids.includes(id) && newestIndex > absent.index;
-    // With half a connection it would stay absent, and each record would cause the next one.
+    // A member with only one of its two connections would be listed as absent again, so each record would trigger another.
     return hasCaughtUp && this.parts.peers.activeSinceMs(id) !== undefined;
   }
 

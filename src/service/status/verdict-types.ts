@@ -47,7 +47,7 @@ export interface Remedies {
   readonly safe: readonly string[];
   /** A forced recovery, which can lose acknowledged writes. Absent if it would be wrong or have no effect. */
   readonly forced?: string;
-  /** Beside an outdated member: which member to force, as a sentence. The highest index may be the wrong one then. */
+  /** Says which member to force. Set only if a member is outdated, because that one may have the highest Raft index. */
   readonly choice?: string;
   /** The name of that member, if it responds. */
   readonly survivor?: string;

@@ -142,7 +142,10 @@ export function messageLength(bytes: Buffer, at: number, bytesMax: number): numb
   return length;
 }
 
-/** Returns the message as a release without receipts reads it. Only a peer that has sent one is told of `isOutdated`. */
+/**
+ * Removes the receipt, which releases up to 0.7.0 cannot decode. `isOutdated` can stay, because it is only set in answers
+ * to peers that have sent a receipt.
+ */
 export function withoutReceipt(message: PeerMessage): PeerMessage {
   return "receipt" in message ? { ...message, receipt: undefined } : message;
 }

@@ -103,7 +103,7 @@ export function saysFresh(get: (name: string) => string | undefined): boolean {
 
 const logEndHeader = "keelson-log-end";
 
-/** Leaders of all releases obey `keelson-protocol`, so a hold lowers that range, and this header has its real end. */
+/** A hold lowers the range in `keelson-protocol`, which all releases obey. This header has the release's newest level. */
 const supportedHeader = "keelson-supported-level";
 
 function readLogEnd(text: string | undefined): LogEnd | undefined {

@@ -119,7 +119,7 @@ export class Lane implements ClientReceiver {
     return this.open && this.#level >= compressedDataLevel;
   }
 
-  /** From the cluster's level 9 on, every accepted peer knows receipts, so they are also sent while connecting. */
+  /** Once the cluster is at level 9, all accepted peers support receipts, so they can be queued before the handshake ends. */
   get #acceptsReceipts(): boolean {
     return (
       (this.open && this.#level >= receiptsLevel) || this.context.identity.levels().oldest >= receiptsLevel

@@ -126,7 +126,8 @@ class HttpPeers implements PeerTransport, PortHost {
     const context: PeerContext = {
       options: this.options,
       seldom: this.#seldom,
-      // Releases up to 0.7.0 refuse a member that holds a level below theirs, so its log could not teach it the level.
+      // Releases up to 0.7.0 refuse a peer whose held level is below the cluster's. Such a peer could not learn the
+      // cluster's level from the log, so it adopts the level that its connected peers announce.
       identity: { ...identity, levels: () => levelsAt(this.presence.reachedLevel(), identity.levels()) },
       handler,
       budget: new OutputBudget(answerBytesInFlightMax),

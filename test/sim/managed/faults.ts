@@ -457,7 +457,8 @@ export class ManagedFaults {
       this.#harm(machine, restore);
       return `by receipts${moment}`;
     }
-    // The largest minority misses some writes. After a power failure, it starts first, together with the copy.
+    // Stop one voter fewer than a quorum, so that these miss some writes. After the power failure they restart first,
+    // and would form a quorum with the copy.
     const lagging = others.slice(0, judge.voters >> 1);
     const writingMs = 1_500;
     for (const other of lagging) simulation.restart(other, true, writingMs + this.#rng.below(1_000));
