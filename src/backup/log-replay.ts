@@ -18,6 +18,12 @@ import { cutAtRevision } from "./standby";
 const parallelSegments = 8;
 const sweepRows = 10_000;
 
+interface ReplayObservers {
+  /** Called after a compaction, while the versions that it removes can still be read. */
+  beforeSweep(): void;
+  afterEntry(): void;
+}
+
 export class LogReplay {
   /** Undefined unless the replay ends at a point in time. */
   readonly #cut: TimeCut | undefined;
@@ -29,12 +35,12 @@ export class LogReplay {
   /** The latest revision at which the state is known to equal the cluster's. */
   #confirmedRevision: Revision;
 
-  /** `observe` is called after each applied entry. See `OmittedRecords` for `repeats`. */
+  /** See `OmittedRecords` for `repeats`. */
   constructor(
     private readonly state: StateMachine,
     private readonly store: Store,
     private readonly plan: RestorePlan,
-    private readonly observe: (state: StateMachine) => void,
+    private readonly observers: ReplayObservers,
     repeats: number,
   ) {
     const timeMs = cutTimeMs(plan);
@@ -103,8 +109,9 @@ export class LogReplay {
     state.apply(index, term, this.#omitted.replayed(cut ?? command), false, data);
     while (state.pending) state.resume();
     this.#hasCutEntry = cut !== undefined && state.revision === revision;
+    if (state.compactionPending) this.observers.beforeSweep();
     while (state.compactionPending) state.compactionStep(sweepRows);
-    this.observe(state);
+    this.observers.afterEntry();
   }
 
   #requireRecordedState(segment: Segment, digest: string | undefined): void {

@@ -35,6 +35,8 @@ interface BuildOptions {
   readonly compression?: ImportCompression;
   /** If the plan has log segments, this is called with the backup's state and after each entry. */
   readonly observe?: (state: StateMachine) => void;
+  /** Called before each compaction removes old versions, and with the final state. So it can see every version. */
+  readonly inspect?: (state: StateMachine, isFinal: boolean) => void;
 }
 
 /**
@@ -75,13 +77,14 @@ export function buildDatabase(
   plan: RestorePlan,
   path: string,
   progress: ReportProgress,
-  { compression = "by-level", observe }: BuildOptions = {},
+  { compression = "by-level", observe, inspect }: BuildOptions = {},
 ): Promise<Reached> {
   const { backup } = plan;
   const step = (at: number) => stepOf(progress, backup.bytes, at, 2);
   const replay = async (database: Database, repeats: number): Promise<Reached> => {
     database.run("PRAGMA wal_autocheckpoint = 1000");
-    const state = await replayOnto(database, store, plan, step(1), observe, repeats);
+    const state = await replayOnto(database, store, plan, step(1), observe, repeats, inspect);
+    inspect?.(state, true);
     const { revision, appliedIndex } = state;
     state.close();
     database.run("PRAGMA wal_checkpoint(TRUNCATE)");
@@ -95,6 +98,7 @@ export function buildDatabase(
       backup,
     );
     using database = openStateDatabase(path, store.localKeys);
+    if (plan.segments.length === 0) inspect?.(StateMachine.open(database), true);
     const reached = plan.segments.length === 0 ? { ...backup, sha256 } : await replay(database, repeats);
     if (mayHaveOldPasswords(readStandby(database))) plan.onOutdatedPasswords?.();
     return reached;
@@ -120,11 +124,13 @@ export async function replayOnto(
   progress: ReportProgress,
   observe: (state: StateMachine) => void = () => {},
   repeats = 0,
+  beforeSweep?: (state: StateMachine, isFinal: false) => void,
 ): Promise<StateMachine> {
   raiseAlarms(database, plan.backup);
   const state = StateMachine.open(database);
   observe(state);
-  if (plan.segments.length > 0) await new LogReplay(state, store, plan, observe, repeats).run(progress);
+  const observers = { afterEntry: () => observe(state), beforeSweep: () => beforeSweep?.(state, false) };
+  if (plan.segments.length > 0) await new LogReplay(state, store, plan, observers, repeats).run(progress);
   requireSourceState(state, plan, store.destination);
   plan.onReplayed?.(state.standby.active?.confirmed?.untilMs);
   const { revision = state.revision } = plan.point;

@@ -32,6 +32,7 @@ import { RollbackService } from "../service/safeguards/rollbacks";
 import { SpaceService } from "../service/browse/space";
 import { WatcherService } from "../service/watch/watchers";
 import { Previews } from "../service/restore/previews";
+import { Undeletes } from "../service/undelete/undeletes";
 import { Restores } from "../service/restore/restores";
 import { Console } from "../console/console";
 import { explorerPage } from "../console/explorer/explorer";
@@ -115,6 +116,8 @@ export function createHttpApis(parts: HttpApiParts) {
   showConditions(parts.metrics, () => status.scrapedConditions());
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
+  const requiresAuth = options.managed?.isSecure === true;
+  const previews = new Previews({ member, kv: services.kv, jobs, snapshots, restores, requiresAuth });
   const restServices = {
     ...services,
     store: member.state,
@@ -146,14 +149,8 @@ export function createHttpApis(parts: HttpApiParts) {
     jobs,
     relay: new Relay(member),
     restores,
-    previews: new Previews({
-      member,
-      kv: services.kv,
-      jobs,
-      snapshots,
-      restores,
-      requiresAuth: options.managed?.isSecure === true,
-    }),
+    previews,
+    undeletes: new Undeletes({ member, kv: services.kv, jobs, previews, backups }),
   };
   reportPriorityTransfers(member, parts.audit, parts.metrics, log);
   const access = new AdminAccess(adminToken, logins);

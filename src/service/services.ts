@@ -34,6 +34,7 @@ import type { ProtectionService } from "./safeguards/protection";
 import type { RollbackService } from "./safeguards/rollbacks";
 import type { SetupService } from "./setup/setup-service";
 import type { SpaceService } from "./browse/space";
+import type { Undeletes } from "./undelete/undeletes";
 import type { WatcherService } from "./watch/watchers";
 import type { WatchService } from "./watch/watch";
 
@@ -81,6 +82,7 @@ export interface ApiServices {
   readonly backups: Omit<Backups, "stop">;
   readonly previews: Previews;
   readonly restores: Restores;
+  readonly undeletes: Undeletes;
   readonly setup: SetupService;
   readonly jobs: Jobs;
   readonly relay: Relay;

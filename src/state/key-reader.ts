@@ -176,6 +176,11 @@ export class KeyReader {
   writerOf(revision: Revision): Writer | undefined {
     return this.generation.writers.of(revision);
   }
+
+  /** Like {@link writerOf}, for many revisions in order. */
+  writerReader(): (revision: Revision) => Writer | undefined {
+    return this.generation.writers.reader();
+  }
 }
 
 /** The most common read: one key, no options. */

@@ -34,6 +34,7 @@ import { spaceOperations } from "./space";
 import { watcherOperations } from "./watchers";
 import { restoreOperations } from "./restore";
 import { txnOperations } from "./txn";
+import { undeleteOperations } from "./undelete";
 import { watchOperations } from "./watch";
 
 function tagged(tag: string, ...some: readonly (Operation | readonly Operation[])[]): Operation[] {
@@ -61,5 +62,5 @@ export const operations: readonly Operation[] = [
   ...tagged("maintenance", spaceOperations),
   ...tagged("watch", watcherOperations),
   ...tagged("access", roleOperations, userOperations, revokeCredentials, authenticationOperations, listAudit),
-  ...tagged("maintenance", applySetup, backupOperations, restoreOperations),
+  ...tagged("maintenance", applySetup, backupOperations, restoreOperations, undeleteOperations),
 ];

@@ -30,7 +30,7 @@ const query = {
   serializable: flag("Read from this member's local data, which may be stale."),
 } as const;
 
-const WriterShape = named("Writer", {
+export const WriterShape = named("Writer", {
   user: field.text("Empty if authentication was disabled."),
   subject: field.optionalText("Who acted as the user, if an identity provider authenticated the client."),
   address: field.text('The IP address of the client, or "unix". Empty for internal writes.'),

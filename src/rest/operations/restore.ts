@@ -28,7 +28,7 @@ const AccessShape = named("RestoredAccess", {
 const PreviewShape = named("Preview", {
   id: HexId,
   source: Type.String(),
-  origin: Type.Optional(oneOf(["history", "backup", "snapshot", "file", "undo"])),
+  origin: Type.Optional(oneOf(["history", "backup", "snapshot", "file", "undo", "deletion"])),
   ...bytesProperties("prefix", "The prefix that the preview covers, if it was opened from retained history"),
   state: Type.Union(["opening", "open", "failed"].map((state) => Type.Literal(state))),
   job: field.text("The ID of the job that opens the preview."),
@@ -139,7 +139,7 @@ export function opening(preview: Preview): Answer {
 export const openingAnswer = jsonAnswer("The preview is being opened.", PreviewShape, acceptedAnswer.headers);
 const rules = rulesOf(Maintenance.method.snapshot);
 const idOf = (description: string) => ({ id: word(description, "^[0-9a-f]{16}$", "3f2a9c0d1b7e4a56") });
-const ofPreview = {
+export const ofPreview = {
   rules,
   pathParameters: idOf("The preview ID."),
   problems: ["bad-parameter", "bad-request", "not-found", "conflict"],

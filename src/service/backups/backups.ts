@@ -24,6 +24,7 @@ import {
   type ScheduleInput,
 } from "../../config/backups/schedule";
 import type { Verification } from "../../backup/verify";
+import type { WorkerAccess } from "../../backup/worker-store";
 import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { encryptedBackupsLevel, replayedDatabaseLevel } from "../../base/feature-level";
@@ -315,6 +316,28 @@ export class Backups {
           },
           job,
         ),
+    };
+  }
+
+  /**
+   * Prepares a search through a destination in a Worker, after trying to archive the newest log entries. `ownSeries` are
+   * this cluster's series and its ancestors, and is empty if it has none there.
+   */
+  async prepareSearch(
+    given: string,
+    identities: readonly Identity[],
+  ): Promise<{ readonly access: WorkerAccess; readonly ownSeries: readonly string[] }> {
+    const { member } = this.parts;
+    const destination = await this.#normalized(given);
+    const original = await this.#using((destinations) => this.#originalOf(destinations, destination));
+    const own = storedProgress(member.state.namedRecords, original);
+    if (own !== undefined)
+      await Promise.any([askLeader(member, "archive", original), member.pause(member.requestTimeoutMs)]);
+    const { encryption, housekeeping } = member.storage;
+    const [dataKeys, { checkpointBytes }] = [encryption.keys.shared, housekeeping];
+    return {
+      access: { destination, s3: this.options.s3, identities, dataKeys, checkpointBytes },
+      ownSeries: own === undefined ? [] : lineOf(own).map(({ series }) => series),
     };
   }
 

@@ -1,6 +1,7 @@
 /** What clients see of a preview. */
 import type { RestorePoint } from "../../backup/restore-plan";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
+import type { Target } from "../undelete/target";
 import type { RetainedKeys } from "./retained-keys";
 
 export type PreviewFacts = Pick<
@@ -18,7 +19,9 @@ export type PreviewOrigin =
       readonly needsIdentity: boolean;
     }
   | { readonly kind: "snapshot" | "file"; readonly name: string }
-  | { readonly kind: "undo"; readonly restore: string };
+  | { readonly kind: "undo"; readonly restore: string }
+  /** The keys of a deletion, which only `../undelete/undeletes.ts` can use. */
+  | { readonly kind: "deletion"; readonly target: Target };
 
 export interface Preview {
   readonly id: string;

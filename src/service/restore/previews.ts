@@ -29,6 +29,7 @@ import { readOnlyRefusalOf } from "../read-only";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
+import type { Target } from "../undelete/target";
 import {
   boundsOf,
   copyBack,
@@ -68,12 +69,26 @@ export interface FileSource {
   readonly fetch: Fetch;
 }
 
+interface Loaded {
+  readonly facts: Omit<PreviewFacts, "keys">;
+  readonly warnings: readonly string[];
+  /** Set if the snapshot need not be compared with the store in order to count its keys. */
+  readonly keys?: number;
+  /** Replaces the label with which the preview was started. */
+  readonly source?: string;
+}
+
 /** Fills `snapshot`. `file` is a free path for temporary use. */
-type Load = (
-  snapshot: OpenedSnapshot,
-  file: string,
-  job: JobContext,
-) => Promise<{ readonly facts: Omit<PreviewFacts, "keys">; readonly warnings: readonly string[] }>;
+type Load = (snapshot: OpenedSnapshot, file: string, job: JobContext) => Promise<Loaded>;
+
+/** What the job that opens a deletion gets. It must open `snapshot`, either by itself or with `fill`. */
+export interface DeletionLoad {
+  readonly snapshot: OpenedSnapshot;
+  /** A free path for temporary use. */
+  readonly file: string;
+  readonly job: JobContext;
+  fill(source: FileSource, job: JobContext): Promise<Loaded>;
+}
 
 interface PreviewsParts {
   readonly member: Host;
@@ -111,6 +126,7 @@ const receivedStepBytes = 4 * 1024 ** 2;
 const sourceLengthMax = 200;
 const standbyRestoreText =
   "this cluster is a read-only standby; restore into its source or into a new cluster";
+const onlyKeys = { leases: 0, users: 0, roles: 0, authEnabled: false, sha256: "" };
 const missingKeyText = "key not found in the snapshot";
 
 /** The folder for temporary copies of snapshots. It is emptied at each start. */
@@ -147,26 +163,55 @@ export class Previews {
   }
 
   /** Starts a job that fetches a snapshot, checks all of it and compares it with the store. */
-  open({ label, origin, fetch: obtain }: FileSource, call: Call): Preview {
-    return this.#start(label, origin, call, async (snapshot, file, job) => {
-      const { warnings = [], facts } = (await obtain(file, partOf(job, 0, 3))) ?? {};
-      const { options, state } = this.parts.member;
-      const { housekeeping } = this.parts.member.storage;
-      // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
-      const compression = options.compression !== false && state.featureLevel >= compressedDataLevel;
-      const { progress } = partOf(job, 1, 3);
-      if (facts !== undefined) await snapshot.adopt(file, progress);
-      return {
-        facts: facts ?? (await snapshot.open(file, housekeeping.checkpointBytes, progress, compression)),
-        warnings,
-      };
+  open(source: FileSource, call: Call): Preview {
+    return this.#start(source.label, source.origin, call, (...load) => this.#fill(source, 3, ...load));
+  }
+
+  /** Reports the first two of the job's `parts`. */
+  async #fill(
+    source: FileSource,
+    parts: number,
+    ...[snapshot, file, job]: Parameters<Load>
+  ): Promise<Loaded> {
+    const { warnings = [], facts } = (await source.fetch(file, partOf(job, 0, parts))) ?? {};
+    const { options, state } = this.parts.member;
+    const { housekeeping } = this.parts.member.storage;
+    // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
+    const compression = options.compression !== false && state.featureLevel >= compressedDataLevel;
+    const { progress } = partOf(job, 1, parts);
+    if (facts !== undefined) await snapshot.adopt(file, progress);
+    return {
+      facts: facts ?? (await snapshot.open(file, housekeeping.checkpointBytes, progress, compression)),
+      warnings,
+    };
+  }
+
+  /** Starts a job that searches for a deletion. `find` returns where it has found the keys. */
+  openDeletion(
+    label: string,
+    target: Target,
+    call: Call,
+    find: (load: DeletionLoad) => Promise<Required<Omit<Loaded, "facts">> & { readonly revision: number }>,
+  ): Preview {
+    return this.#start(label, { kind: "deletion", target }, call, async (snapshot, file, job) => {
+      const fill = (source: FileSource, part: JobContext) => this.#fill(source, 2, snapshot, file, part);
+      const { revision, ...found } = await find({ snapshot, file, job, fill });
+      return { ...found, facts: { ...onlyKeys, revision } };
     });
+  }
+
+  /** Keeps the preview of a deletion open during `work`. */
+  useDeletion<Outcome>(id: string, work: (snapshot: OpenedSnapshot) => Promise<Outcome>): Promise<Outcome> {
+    const held = this.#opened(id);
+    if (held.preview.origin.kind !== "deletion")
+      throw failedPrecondition("the preview is not that of a deletion");
+    return this.#use(held, work);
   }
 
   /** Opens a copy of the keys at an earlier revision. It has no leases or users, so it cannot replace the store. */
   openRetained(label: string, keys: RetainedKeys, call: Call): Preview {
     const { member } = this.parts;
-    const facts = { revision: keys.revision, leases: 0, users: 0, roles: 0, authEnabled: false, sha256: "" };
+    const facts = { ...onlyKeys, revision: keys.revision };
     return this.#start(label, { kind: "history", ...keys }, call, async (snapshot, _file, job) => {
       const { progress } = partOf(job, 1, 3);
       await snapshot.openRecords(
@@ -183,7 +228,7 @@ export class Previews {
     this.#evictOldest();
     const prefix = ownerPrefixOf(member.id);
     const id = prefix + hex16(member.randomId()).slice(prefix.length);
-    const source = label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
+    const source = sourceOf(label);
     const begun = Promise.withResolvers<Held>();
     const job = jobs.start("open snapshot", call, async (context) =>
       this.#open(await begun.promise, load, context),
@@ -287,12 +332,11 @@ export class Previews {
     job.onCancel(() => snapshot.close());
     try {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
-      const { facts, warnings } = await load(snapshot, file, job);
-      await this.#follow(snapshot, partOf(job, 2, 3).progress);
-      const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
+      const { facts, warnings, keys, source = preview.source } = await load(snapshot, file, job);
       held.preview = {
         ...preview,
-        facts: { ...facts, keys: same + changed + deleted },
+        source: sourceOf(source),
+        facts: { ...facts, keys: keys ?? (await this.#compare(snapshot, partOf(job, 2, 3))) },
         ...(warnings.length > 0 && { warnings }),
       };
       if (this.#held.has(preview.id))
@@ -312,6 +356,13 @@ export class Previews {
     }
   }
 
+  /** Returns the number of keys in the snapshot. */
+  async #compare(snapshot: OpenedSnapshot, { progress }: JobContext): Promise<number> {
+    await this.#follow(snapshot, progress);
+    const { same, changed, deleted } = (await snapshot.level(countsQuery(""))).counts;
+    return same + changed + deleted;
+  }
+
   #follow(snapshot: OpenedSnapshot, progress?: ReportProgress): Promise<void> {
     return this.parts.member.storage.snapshots.whilePinned((path) => snapshot.follow(path, progress));
   }
@@ -327,7 +378,8 @@ export class Previews {
   /** How a restore with users would change access now. Undefined if the preview is not open, or has only keys. */
   async access(id: string): Promise<RestoredAccess | undefined> {
     const held = this.#find(id);
-    if (held.preview.facts === undefined || held.preview.origin.kind === "history") return undefined;
+    const { facts, origin } = held.preview;
+    if (facts === undefined || origin.kind === "history" || origin.kind === "deletion") return undefined;
     const { snapshots } = this.parts.member.storage;
     return this.#use(held, (snapshot) => snapshots.whilePinned((path) => snapshot.access(path)));
   }
@@ -525,9 +577,18 @@ export class Previews {
    */
   #ready(id: string, name?: string): Held {
     const held = this.#find(id);
+    if (held.preview.origin.kind === "deletion")
+      throw failedPrecondition(
+        "the preview has only the keys of a deletion, so it can only be used to undelete them",
+      );
     const scope = scopeOf(held.preview);
     if (name?.startsWith(scope) === false)
       throw new StoreError(GrpcCode.invalidArgument, `the preview covers only the prefix ${quoted(scope)}`);
+    return this.#opened(id);
+  }
+
+  #opened(id: string): Held {
+    const held = this.#find(id);
     if (held.preview.facts !== undefined) return held;
     throw failedPrecondition(held.preview.error ?? "the snapshot is still being opened");
   }
@@ -589,6 +650,10 @@ export class Previews {
   }
 }
 
+function sourceOf(label: string): string {
+  return label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
+}
+
 function quoted(binary: string): string {
   return JSON.stringify(Buffer.from(binary, "latin1").toString());
 }
@@ -597,7 +662,7 @@ function quoted(binary: string): string {
  * Returns a context that reports the progress of one phase of a job. `parts` is the number of phases, and `part` is the
  * phase's index, counted from 0. With `part` = 1 and `parts` = 2, progress runs from 50 % to 100 %.
  */
-function partOf(job: JobContext, part: number, parts: number): JobContext {
+export function partOf(job: JobContext, part: number, parts: number): JobContext {
   const scale = 1_000;
   return {
     caller: job.caller,

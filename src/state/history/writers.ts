@@ -188,6 +188,15 @@ export class Writers {
     return this.#read(blockOf(revision)).writerOf(revision);
   }
 
+  /** Like {@link of}, for many revisions. Consecutive revisions share one read. */
+  reader(): (revision: Revision) => Writer | undefined {
+    let block: Block | undefined;
+    return (revision) => {
+      if (block?.number !== blockOf(revision)) block = this.#read(blockOf(revision));
+      return block.writerOf(revision);
+    };
+  }
+
   /** Returns a function that hashes the writer of a revision that exists now. Consecutive revisions share one read. */
   hasher(): (revision: Revision) => number | undefined {
     let block: Block | undefined;

@@ -223,6 +223,26 @@ export class Comparison {
     return row && this.#rows.read(row[0]);
   }
 
+  /** Returns the records of as many of `keys` as fit into `bytesMax`, but at least of the first. */
+  records(keys: readonly string[], bytesMax: number): (Uint8Array | undefined)[] {
+    const records: (Uint8Array | undefined)[] = [];
+    for (let bytes = 0; records.length < keys.length && bytes < bytesMax;) {
+      records.push(this.record(keys[records.length]!));
+      bytes += records.at(-1)?.length ?? 0;
+    }
+    return records;
+  }
+
+  /** Lists the first keys of the snapshot within `bounds`. */
+  keysIn(bounds: Bounds, keysMax: number): string[] {
+    const rows = this.#select<[Uint8Array]>(
+      "key",
+      bounds,
+      `AND old_hash IS NOT NULL ORDER BY key LIMIT ${keysMax}`,
+    );
+    return rows.map(([key]) => toBinaryString(key));
+  }
+
   /**
    * Lists the keys that differ, in key order. `keysMax` and `bytesMax` limit the list, but the first key is returned
    * even if it exceeds `bytesMax`.

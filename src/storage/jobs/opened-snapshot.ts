@@ -42,12 +42,12 @@ export class OpenedSnapshot {
    * supported.
    */
   async openRecords(
-    batches: Iterable<readonly Uint8Array[]>,
+    batches: Iterable<readonly Uint8Array[]> | AsyncIterable<readonly Uint8Array[]>,
     checkpointBytes: number,
     progress: ReportProgress,
   ): Promise<void> {
     await this.#worker.run({ kind: "create", to: this.databasePath, keys: this.keys.shared });
-    for (const records of batches) await this.#worker.run({ kind: "append", records, checkpointBytes });
+    for await (const records of batches) await this.#worker.run({ kind: "append", records, checkpointBytes });
     await this.#worker.run({ kind: "index" }, progress);
   }
 
@@ -66,6 +66,14 @@ export class OpenedSnapshot {
 
   record(key: string): Promise<Uint8Array | undefined> {
     return this.#worker.run({ kind: "record", key });
+  }
+
+  records(keys: readonly string[], bytesMax: number): Promise<(Uint8Array | undefined)[]> {
+    return this.#worker.run({ kind: "records", keys, bytesMax });
+  }
+
+  keysIn(bounds: Bounds, keysMax: number): Promise<string[]> {
+    return this.#worker.run({ kind: "keys", bounds, keysMax });
   }
 
   differences(bounds: Bounds, keysMax: number, bytesMax: number): Promise<Difference[]> {

@@ -40,6 +40,8 @@ export type PreviewJob =
   | { readonly kind: "follow" | "access"; readonly path: string }
   | { readonly kind: "level"; readonly query: LevelQuery }
   | { readonly kind: "record"; readonly key: string }
+  | { readonly kind: "records"; readonly keys: readonly string[]; readonly bytesMax: number }
+  | { readonly kind: "keys"; readonly bounds: Bounds; readonly keysMax: number }
   | {
       readonly kind: "differences";
       readonly bounds: Bounds;
@@ -185,6 +187,10 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
       return comparison!.level(job.query);
     case "record":
       return comparison!.record(job.key);
+    case "records":
+      return comparison!.records(job.keys, job.bytesMax);
+    case "keys":
+      return comparison!.keysIn(job.bounds, job.keysMax);
     case "differences":
       return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
     case "prove": {

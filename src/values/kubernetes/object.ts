@@ -23,7 +23,7 @@ interface KubernetesObject {
 }
 
 /** Kubernetes starts every CBOR object with the tag for self-described CBOR. */
-const cborStart = "\xd9\xd9\xf7";
+export const cborStart = "\xd9\xd9\xf7";
 const managersMax = 50;
 /** The limits for the field paths of all managers together, and for one path. */
 const pathsMax = 2_000;

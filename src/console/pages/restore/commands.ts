@@ -22,6 +22,8 @@ function sourceFlags(origin: PreviewOrigin): string[] {
       return [...flagText("file", origin.name), ...(origin.name.endsWith(".age") ? [identityFlag] : [])];
     case "undo":
       return flagText("undo", origin.restore);
+    case "deletion":
+      return [];
     case "backup": {
       const { name, revision, timeMs, series } = origin.point;
       const point = [

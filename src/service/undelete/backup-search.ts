@@ -1,0 +1,157 @@
+/** Searches backups and their archived log for deletions. It blocks for long, so it runs in `search-worker.ts`. */
+import { rmSync } from "node:fs";
+import { Catalog, type Contents } from "../../backup/catalog";
+import { UnusableBackup } from "../../backup/import-backup";
+import { buildDatabase } from "../../backup/replay";
+import { endOf, type RestorePlan } from "../../backup/restore-plan";
+import type { Revision } from "../../base/ids";
+import type { ReportProgress } from "../../base/ports";
+import { BackupError, MissingIdentity } from "../../destination/backup-error";
+import type { Store } from "../../destination/store";
+import type { StateMachine } from "../../state/state-machine";
+import { nextWindow } from "./backup-windows";
+import type { Evidence, Gap } from "./evidence";
+import { isMeantBy, keyPages, readVersion, RemovalScan } from "./removals";
+import type { Target } from "./target";
+
+export interface SearchOrder {
+  readonly target: Target;
+  /** The series to search: a cluster's own and its ancestors. If empty, the destination must have only one. */
+  readonly series: readonly string[];
+  /** Later removals are already known. */
+  readonly until: Revision;
+  /** The time of `until`, if known. */
+  readonly untilMs: number | undefined;
+  readonly sinceMs: number;
+  /** A free path for temporary databases. */
+  readonly path: string;
+}
+
+export type SearchResult = Evidence | { readonly kind: "warning"; readonly text: string };
+
+interface Window {
+  readonly scan: RemovalScan;
+  /** Set if the log does not reach the data that was searched before. */
+  gap?: { readonly gap: Gap; readonly keys: readonly string[] };
+}
+
+const gapPageKeys = 1_000;
+const progressScale = 100;
+
+/** Yields what the backups show, newest first. Each step after a "searched" item may replay a whole backup. */
+export async function* searchBackups(
+  store: Store,
+  order: SearchOrder,
+  progress: ReportProgress,
+): AsyncGenerator<SearchResult> {
+  const { sinceMs } = order;
+  let contents = ownContents(store, await new Catalog(store).contents(true), order.series);
+  for (const { message } of contents.problems) yield { kind: "warning", text: message };
+  const { backups } = contents;
+  const total = backups.filter(({ takenAtMs }) => takenAtMs > sinceMs).length + 1;
+  for (let { until, untilMs = Infinity } = order; untilMs > sinceMs;) {
+    const plan = nextWindow(contents, until, sinceMs);
+    if (plan === undefined) return;
+    const { backup } = plan;
+    const [from, to] = [backups.findIndex(({ revision }) => revision < until), backups.indexOf(backup) + 1];
+    const step: ReportProgress = (done, all) =>
+      progress(
+        Math.round(progressScale * Math.min(total, from + ((to - from) * done) / Math.max(1, all))),
+        progressScale * total,
+      );
+    let window: Window;
+    try {
+      window = await replay(store, plan, { ...order, until }, step);
+    } catch (error) {
+      if (!(error instanceof BackupError) || error instanceof MissingIdentity || error.kind === "unavailable")
+        throw error;
+      yield { kind: "warning", text: `a part of the backups could not be searched: ${error.message}` };
+      contents = withoutUnusable(contents, plan, error);
+      continue;
+    }
+    yield* resultsOf(window, backup.series, sinceMs);
+    // The scan may have dropped its older removals. The next window then replays the same backup for them.
+    until = window.scan.after;
+    if (until === backup.revision) untilMs = backup.takenAtMs;
+    yield { kind: "searched", revision: until, timeMs: Math.max(untilMs, sinceMs) };
+  }
+}
+
+function* resultsOf({ scan, gap }: Window, series: string, sinceMs: number): Generator<Evidence> {
+  if (gap !== undefined)
+    for (let at = 0; at <= gap.keys.length; at += gapPageKeys)
+      yield { kind: "gap", gap: gap.gap, keys: gap.keys.slice(at, at + gapPageKeys) };
+  for (const removal of scan.newestFirst())
+    if ((removal.timeMs ?? Infinity) >= sinceMs) yield { kind: "removal", removal, series };
+}
+
+function ownContents({ destination }: Store, contents: Contents, series: readonly string[]): Contents {
+  if (series.length === 0) {
+    const all = [...new Set(contents.backups.map((backup) => backup.series))];
+    if (all.length <= 1) return contents;
+    throw new BackupError(
+      "invalid",
+      `${destination} contains backups of several clusters; choose one with --series: ${all.join(", ")}`,
+    );
+  }
+  return {
+    ...contents,
+    backups: contents.backups.filter((backup) => series.includes(backup.series)),
+    problems: contents.problems.filter(({ file }) => series.some((one) => file.includes(one))),
+  };
+}
+
+/** After a damaged snapshot, an earlier backup's log covers its time. After a damaged log, only the snapshots do. */
+function withoutUnusable(
+  contents: Contents,
+  { backup, segments }: RestorePlan,
+  error: BackupError,
+): Contents {
+  if (error instanceof UnusableBackup || segments.length === 0)
+    return { ...contents, backups: contents.backups.filter((one) => one !== backup) };
+  const unusable = new Set(segments);
+  return { ...contents, segments: contents.segments.filter((one) => !unusable.has(one)) };
+}
+
+async function replay(
+  store: Store,
+  plan: RestorePlan,
+  order: SearchOrder,
+  progress: ReportProgress,
+): Promise<Window> {
+  const { target, until, path } = order;
+  // A replay may start again with a new state, and what it has found until then is void.
+  const windows = new WeakMap<StateMachine, Window>();
+  let window: Window | undefined;
+  const inspect = (state: StateMachine, isFinal: boolean): void => {
+    window = windows.getOrInsert(state, { scan: new RemovalScan(target, plan.backup.revision) });
+    for (const steps = window.scan.scan(state, Math.min(until, state.revision)); steps.next().done !== true;);
+    if (isFinal && state.revision < until)
+      window.gap = { gap: gapAfter(plan, state), keys: intactKeys(state, target) };
+  };
+  try {
+    await buildDatabase(store, plan, path, progress, { inspect });
+    return window!;
+  } finally {
+    for (const ending of ["", "-wal", "-shm"]) rmSync(path + ending, { force: true });
+  }
+}
+
+function gapAfter(plan: RestorePlan, { revision }: StateMachine): Gap {
+  const { name, series, takenAtMs, standbyUntilMs } = plan.backup;
+  return revision === plan.backup.revision
+    ? { revision, timeMs: standbyUntilMs ?? takenAtMs, point: { name } }
+    : { revision, timeMs: Date.parse(endOf(plan).time), point: { revision, series } };
+}
+
+/** The target's keys whose deletion has not begun, and would not be routine. */
+function intactKeys(state: StateMachine, target: Target): string[] {
+  return [...keyPages(state, target, 0)].flat().filter((key) => {
+    const { sequence } = state.store.index.find(key)!;
+    if (sequence < 0) return false;
+    const { object, lease } = readVersion(state, key, sequence);
+    return (
+      object?.isTerminating !== true && isMeantBy(target, object) && (lease === 0n || target.kind === "key")
+    );
+  });
+}

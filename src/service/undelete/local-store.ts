@@ -1,0 +1,71 @@
+/** Reads this member's current keys for an undelete. The caller must have the root role. */
+import { pacer } from "../../api/pacer";
+import { prefixEndOf } from "../../state/mvcc/listing";
+import type { StateMachine } from "../../state/state-machine";
+import type { StoredObject } from "../../values/kubernetes/stored-object";
+import { versionsOf } from "./key-source";
+import type { Item, Present } from "./plan";
+import { isMeantBy, keyPages, readVersion } from "./removals";
+import type { HistoryHost, RetainedHistory } from "./retained-history";
+import type { Target } from "./target";
+
+/** The garbage collector of Kubernetes is assumed to have finished if it has deleted nothing for this long. */
+const recentMs = 10_000;
+
+export function presentOf({ state }: HistoryHost, history: RetainedHistory): Present {
+  const source = history.at(history.newest);
+  return {
+    read: (keys) => versionsOf(source, keys),
+    async *list(prefix) {
+      for await (const keys of source.keys({ low: prefix, high: prefixEndOf(prefix) }))
+        yield* versionsOf(source, keys);
+    },
+    hasLease: (id) => state.leases.info(id) !== undefined,
+  };
+}
+
+interface LatestObject {
+  readonly key: string;
+  readonly object: StoredObject;
+  readonly isLive: boolean;
+}
+
+/** The Kubernetes objects that a key or a namespace's name refers to, including deleted ones that are still retained. */
+export async function objectsNow(
+  { state }: HistoryHost,
+  history: RetainedHistory,
+  target: Target,
+): Promise<LatestObject[]> {
+  const objects: LatestObject[] = [];
+  for (const keys of keyPages(state, target, 0)) {
+    for (const key of keys) {
+      const entry = state.store.index.find(key)!;
+      if (!entry.live && entry.retained === 1) continue;
+      const { object } = readVersion(
+        state,
+        key,
+        entry.live ? entry.sequence : entry.sequenceOf(entry.retained - 2),
+      );
+      if (object !== undefined && isMeantBy(target, object))
+        objects.push({ key, object, isLive: entry.live });
+    }
+    await history.pace();
+  }
+  return objects;
+}
+
+/** Whether one of the items was deleted in the few seconds before `nowMs`. */
+export async function wasDeletedRecently(
+  state: StateMachine,
+  items: readonly Item[],
+  nowMs: number,
+): Promise<boolean> {
+  const pace = pacer();
+  let latest = 0;
+  for (const { key } of items) {
+    const entry = state.store.index.find(key);
+    if (entry?.live === false) latest = Math.max(latest, entry.main);
+    await pace();
+  }
+  return latest > 0 && nowMs - (state.times.timeOf(latest) ?? 0) < recentMs;
+}

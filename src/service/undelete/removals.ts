@@ -1,0 +1,209 @@
+/** Finds the writes in a store's history with which the deletion of a key began. */
+import type { Revision } from "../../base/ids";
+import type { Writer } from "../../state/history/writers";
+import type { KeyEntry } from "../../state/mvcc/key-entry";
+import { parseRecord, recordValue } from "../../state/mvcc/record";
+import { type Slice, spend, type Steps } from "../../state/slices";
+import type { StateMachine } from "../../state/state-machine";
+import { hasController, isTransient } from "../../values/kubernetes/deletion-rules";
+import { prefixOfDefinition, prefixOfNamespace } from "../../values/kubernetes/key-paths";
+import { namespaceType, type StoredObject, storedObjectOf } from "../../values/kubernetes/stored-object";
+import { boundsOf, mayBeOwnKey, type Target } from "./target";
+
+/** The keys whose deletion began at one revision: with a tombstone, or with a `deletionTimestamp`. */
+export interface Removal {
+  readonly revision: Revision;
+  keys: number;
+  readonly firstKey: string;
+  lastKey: string;
+  /** All these keys existed at this revision. */
+  createdBy: Revision;
+  /** Set if the only key is a Kubernetes object. `endedAt` is the revision of its tombstone, or Infinity. */
+  object?: (StoredObject & { readonly endedAt: Revision }) | undefined;
+  /** Whether all these keys had a lease. */
+  isLeased: boolean;
+  timeMs?: number | undefined;
+  writer?: Writer | undefined;
+}
+
+/** The version of a key just before its deletion began. */
+interface IntactVersion {
+  readonly create: Revision;
+  readonly lease: bigint;
+  readonly object: StoredObject | undefined;
+}
+
+/** Beyond this many removals, the older ones are dropped. */
+const removalsMax = 200_000;
+/** Of a revision that deletes more keys, the further values are not read. */
+const readKeysMax = 1_000;
+const pageKeys = 500;
+/** A slice takes about a millisecond. Reading a value counts as `valueCost` keys. */
+const sliceKeys = 2_000;
+const valueCost = 30;
+
+export const newSlice = (): Slice => ({ keys: sliceKeys, left: sliceKeys });
+
+/** Yields the keys of `target` that have changed after revision `after`, in pages. */
+export function* keyPages({ store }: StateMachine, target: Target, after: Revision): Generator<string[]> {
+  const { low, high } = boundsOf(target);
+  for (let from: string | undefined = low; from !== undefined;) {
+    const keys: string[] = [];
+    const start = from;
+    let visited = 0;
+    from = undefined;
+    store.index.walkChanged(start, high, after, (key, entry) => {
+      if (visited++ === pageKeys) from = key;
+      else if (entry.main > after && mayBeOwnKey(target, key)) keys.push(key);
+      return from === undefined;
+    });
+    yield keys;
+  }
+}
+
+export function readVersion(
+  { store }: StateMachine,
+  key: string,
+  sequence: number,
+): IntactVersion & { bytes: number } {
+  const record = store.rows.readOnce(sequence);
+  const { create, lease } = parseRecord(record);
+  return { create, lease, object: storedObjectOf(key, recordValue(record)), bytes: record.length };
+}
+
+/**
+ * Whether the deletion of this version can be what a user means by `target`. Under a prefix, the routine work of
+ * controllers is not.
+ */
+export function isMeantBy({ kind }: Target, object: StoredObject | undefined): boolean {
+  if (kind === "namespace") return object?.type === namespaceType;
+  return kind === "key" || object === undefined || !(isTransient(object) || hasController(object));
+}
+
+export class RemovalScan {
+  /** The scan covers the removals after this revision. It rises if there are too many. */
+  after: Revision;
+  readonly #byRevision = new Map<Revision, Removal>();
+  readonly #slice = newSlice();
+  #scannedUntil: Revision;
+
+  /** `isForList` keeps the dependents of other objects, which the list counts, and reads fewer values. */
+  constructor(
+    private readonly target: Target,
+    after: Revision,
+    private readonly isForList = false,
+  ) {
+    this.after = this.#scannedUntil = after;
+  }
+
+  /** Adds the removals up to `until`. No version since the previous call may have been removed from the store. */
+  *scan(state: StateMachine, until: Revision): Steps<void> {
+    const since = this.#scannedUntil;
+    if (until <= since) return;
+    for (const keys of keyPages(state, this.target, since)) {
+      for (const key of keys) yield* this.#scanKey(state, key, since, until);
+      yield* spend(this.#slice, pageKeys);
+      if (this.#byRevision.size > removalsMax) yield* this.#dropOlderHalf(until);
+    }
+    this.#scannedUntil = until;
+    const writerOf = state.keys.writerReader();
+    for (const revision of this.#revisions()) {
+      if (revision <= since) continue;
+      const removal = this.#byRevision.get(revision)!;
+      removal.timeMs = state.standby.writtenAtMs(revision);
+      removal.writer = writerOf(revision);
+      yield* spend(this.#slice, valueCost);
+    }
+  }
+
+  /** Leaves out the release of locks, unless the target is that key. */
+  *newestFirst(): Generator<Removal> {
+    for (const revision of this.#revisions().toReversed()) {
+      const removal = this.#byRevision.get(revision)!;
+      if (this.target.kind !== "prefix" || !removal.isLeased || removal.keys > 1) yield removal;
+    }
+  }
+
+  #revisions(): Float64Array {
+    return Float64Array.from(this.#byRevision.keys()).sort();
+  }
+
+  *#dropOlderHalf(until: Revision): Steps<void> {
+    this.after = Math.min(until, this.#revisions()[removalsMax / 2]!);
+    for (const revision of this.#byRevision.keys()) {
+      if (revision <= this.after) this.#byRevision.delete(revision);
+      yield* spend(this.#slice, 1);
+    }
+  }
+
+  /** Goes through a key's versions, newest first. An entry is stale after a pause, so each step looks it up again. */
+  *#scanKey(state: StateMachine, key: string, since: Revision, until: Revision): Steps<void> {
+    // A deletion that has begun after the version at hand. It may have begun earlier still.
+    let open: { beganAt: Revision; readonly endedAt: Revision } | undefined;
+    let isNewest = true;
+    for (
+      let below = until + 1;
+      open !== undefined || below > Math.max(since, this.after) + 1;
+      isNewest = false
+    ) {
+      const entry = state.store.index.find(key);
+      const at = (entry?.retainedUpTo(below - 1) ?? 0) - 1;
+      if (entry === undefined || at < 0) return;
+      const [main, sequence] = [entry.mainOf(at), entry.sequenceOf(at)];
+      let bytes = 0;
+      below = main;
+      if (sequence < 0) open = { beganAt: main, endedAt: main };
+      else if (open !== undefined || (isNewest && this.#mayBeTerminating(key, entry))) {
+        const version = this.#versionOf(state, key, main, sequence, open?.beganAt);
+        bytes = version.bytes;
+        if (version.object?.isTerminating === true)
+          open = { beganAt: main, endedAt: open?.endedAt ?? Infinity };
+        else if (open !== undefined) open = void this.#add(state, key, version, open.beganAt, open.endedAt);
+      }
+      if (open !== undefined && open.beganAt <= Math.max(since, this.after)) return;
+      yield* spend(this.#slice, bytes > 0 ? valueCost : 1, bytes);
+    }
+  }
+
+  /** The list must not read every updated value of the store, so it finds only the running deletions of containers. */
+  #mayBeTerminating(key: string, entry: KeyEntry): boolean {
+    return (
+      entry.retained > 1 &&
+      (!this.isForList || (prefixOfNamespace(key) ?? prefixOfDefinition(key)) !== undefined)
+    );
+  }
+
+  #versionOf(state: StateMachine, key: string, main: Revision, sequence: number, beganAt = 0) {
+    const isLargeDeletion = (this.#byRevision.get(beganAt)?.keys ?? 0) >= readKeysMax;
+    return isLargeDeletion
+      ? { create: main, lease: 0n, object: undefined, bytes: 0 }
+      : readVersion(state, key, sequence);
+  }
+
+  #add(
+    state: StateMachine,
+    key: string,
+    version: IntactVersion,
+    revision: Revision,
+    endedAt: Revision,
+  ): void {
+    const { create, lease, object } = version;
+    const isWanted = this.isForList
+      ? object === undefined || !isTransient(object)
+      : isMeantBy(this.target, object);
+    const hasExpired = lease !== 0n && state.leases.info(lease) === undefined;
+    if (!isWanted || (hasExpired && this.target.kind === "prefix")) return;
+    const isLeased = lease !== 0n;
+    const removal = this.#byRevision.get(revision);
+    if (removal === undefined) {
+      const first = { revision, keys: 1, firstKey: key, lastKey: key, createdBy: create, isLeased };
+      this.#byRevision.set(revision, { ...first, object: object && { ...object, endedAt } });
+      return;
+    }
+    removal.keys++;
+    removal.lastKey = key;
+    removal.createdBy = Math.max(removal.createdBy, create);
+    removal.isLeased &&= isLeased;
+    removal.object = undefined;
+  }
+}

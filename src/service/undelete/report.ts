@@ -1,0 +1,95 @@
+/** What the REST API, the command and the console tell the user about a deletion. */
+import { byteField } from "../../api/http/byte-fields";
+import { fromBinaryString } from "../../base/bytes";
+import type { Revision } from "../../base/ids";
+import { plural } from "../../base/text/format";
+import type { Writer } from "../../state/history/writers";
+import type { Tally } from "../kv/batches";
+import type { Remark, UndeletePlan } from "./plan";
+import type { Target } from "./target";
+import { createdKeysOf } from "./write";
+
+export interface Deletion {
+  readonly target: Target;
+  /** The revision from which the keys return. */
+  readonly revision: Revision;
+  /** When the deletion began, and who began it. Unknown if the user chose the revision, or if no log covers it. */
+  readonly timeMs?: number | undefined;
+  readonly writer?: Writer | undefined;
+  /** False if `revision` is only the last state that the backups have before the deletion. */
+  readonly isExact: boolean;
+}
+
+/** A key as text, or as base64url if it is not valid UTF-8. */
+type KeyJson = { readonly key?: string; readonly key64?: string };
+
+export interface PlanReport {
+  readonly counts: Readonly<Record<"create" | "existing" | "leftOut" | "skipped" | "cautions", number>>;
+  /** The first keys to create, in the order of the writes. */
+  readonly create: readonly KeyJson[];
+  readonly skipped: readonly (KeyJson & { readonly text: string })[];
+  readonly cautions: readonly (KeyJson & { readonly text: string })[];
+  /** Sentences about the undelete as a whole. */
+  readonly notes: readonly string[];
+  readonly rejection?: string;
+}
+
+export interface UndeleteResult {
+  readonly created: number;
+  readonly existing: number;
+  readonly leftOut: number;
+  /** The keys that the plan skips, and those whose lease has expired since. */
+  readonly skipped: number;
+  readonly firstSkipped: PlanReport["skipped"];
+  /** The keys that another client has created during the undelete. They are not changed. */
+  readonly conflicts: number;
+  readonly firstConflicts: readonly string[];
+}
+
+export const namedKeysMax = 1_000;
+
+const keyJson = (key: string): KeyJson => byteField("key", fromBinaryString(key));
+
+const remarksJson = (remarks: readonly Remark[]): PlanReport["skipped"] =>
+  remarks.slice(0, namedKeysMax).map(({ key, text }) => ({ ...keyJson(key), text }));
+
+/** `survivors` are the keys that the plan does not include, because they were never deleted. */
+export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: number): PlanReport {
+  const { existing, leftOut, encrypted, skipped, cautions, rejection } = plan;
+  const create = createdKeysOf(plan);
+  return {
+    counts: {
+      create,
+      existing: existing + survivors,
+      leftOut,
+      skipped: skipped.length,
+      cautions: cautions.length,
+    },
+    create: plan.stages
+      .flatMap((keys) => keys.slice(0, keysMax))
+      .slice(0, keysMax)
+      .map(keyJson),
+    skipped: remarksJson(skipped),
+    cautions: remarksJson(cautions),
+    notes: [
+      "Only missing keys are created; no key is overwritten or deleted.",
+      leftOut > 0 &&
+        "Pods and endpoints that a controller recreates are left out, as are expired events and objects that were already being deleted.",
+      encrypted > 0 &&
+        `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked.`,
+    ].filter((note) => note !== false),
+    ...(rejection !== undefined && { rejection }),
+  };
+}
+
+export function resultOf(plan: UndeletePlan, survivors: number, tally: Tally): UndeleteResult {
+  return {
+    created: tally.puts,
+    existing: plan.existing + survivors,
+    leftOut: plan.leftOut,
+    skipped: plan.skipped.length + tally.expired,
+    firstSkipped: remarksJson(plan.skipped),
+    conflicts: tally.modified,
+    firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
+  };
+}

@@ -1,0 +1,53 @@
+/** What the user wants back. All names are binary strings. */
+import { fromBinaryString } from "../../base/bytes";
+import { argumentOf } from "../../base/text/shell-words";
+import { prefixEndOf } from "../../state/mvcc/listing";
+import type { Bounds } from "../../state/mvcc/scans";
+import { isKeyOfNamespace, namespaceKey } from "../../values/kubernetes/key-paths";
+import { plainLine } from "../../values/visible";
+
+export interface Target {
+  readonly kind: "namespace" | "key" | "prefix";
+  readonly name: string;
+  /** For a namespace: the API server's `--etcd-prefix`. Needed only if several API servers have that namespace. */
+  readonly apiPrefix?: string | undefined;
+}
+
+/** How far back the backups are searched by default. */
+export const defaultSinceMs = 2 * 86_400_000;
+
+export const shown = (name: string): string => plainLine(fromBinaryString(name));
+
+export function targetText({ kind, name, apiPrefix }: Target): string {
+  if (kind === "prefix" && name === "") return "all keys";
+  return `${kind} ${shown(name)}${apiPrefix === undefined ? "" : ` under ${shown(apiPrefix)}`}`;
+}
+
+/** The range that contains the target's own keys. Contents and dependents may be outside it. */
+export function boundsOf({ kind, name, apiPrefix }: Target): Bounds {
+  if (kind === "prefix") return { low: name, high: prefixEndOf(name) };
+  if (kind === "namespace" && apiPrefix === undefined) return { low: "/", high: prefixEndOf("/") };
+  const key = kind === "key" ? name : namespaceKey(apiPrefix!, name);
+  return { low: key, high: `${key}\0` };
+}
+
+/** Whether a key within {@link boundsOf} can be one of the target's own. */
+export const mayBeOwnKey = ({ kind, name }: Target, key: string): boolean =>
+  kind !== "namespace" || isKeyOfNamespace(key, name);
+
+/** `flags` must be quoted already. Returns undefined for a name that a shell cannot pass. */
+export function undeleteCommandOf(
+  { kind, name, apiPrefix }: Target,
+  flags: readonly string[] = [],
+): string | undefined {
+  const argument = argumentOf(fromBinaryString(name));
+  const prefixFlag = apiPrefix === undefined ? [] : ["--prefix", argumentOf(fromBinaryString(apiPrefix))];
+  const looksLikeFlag = name.startsWith("-");
+  const words =
+    kind !== "key"
+      ? [argument && `--${kind}${looksLikeFlag ? "=" : " "}${argument}`, ...prefixFlag, ...flags]
+      : looksLikeFlag
+        ? [...flags, "--", argument]
+        : [argument, ...flags];
+  return words.includes(undefined) ? undefined : ["keelson undelete", ...words].join(" ");
+}

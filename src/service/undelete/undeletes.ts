@@ -1,0 +1,172 @@
+/** Lists deletions and undoes them, for the REST API and the console. `README.md` describes the steps. */
+import type { Call } from "../../api/call";
+import { pacer } from "../../api/pacer";
+import { PlainCall } from "../../api/plain-call";
+import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
+import type { Jobs, JobView } from "../jobs";
+import { Tally } from "../kv/batches";
+import type { KvService } from "../kv/kv";
+import { readOnlyRefusalOf } from "../read-only";
+import type { Preview } from "../restore/preview";
+import type { Previews } from "../restore/previews";
+import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
+import { type ListedDeletion, listDeletions } from "./deletion-list";
+import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
+import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
+import { type OpenedDeletion, Opener, type OpenerParts, type WantedDeletion } from "./opener";
+import type { Instant } from "./periods";
+import { planUndelete, type UndeletePlan } from "./plan";
+import type { Removal } from "./removals";
+import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
+import { RetainedHistory } from "./retained-history";
+import { targetText } from "./target";
+import { createdKeysOf, writePlan } from "./write";
+
+export interface DeletionList {
+  /** The largest deletions, newest first. */
+  readonly rows: readonly ListedDeletion[];
+  /** Includes the smaller deletions that are not listed. */
+  readonly total: number;
+  /** Only later deletions are covered. Its revision is 1 if that is the whole history. */
+  readonly start: Instant;
+}
+
+/** A page of the keys of a deletion, with which a client can plan and write the undelete itself. */
+export interface DeletedKeys {
+  readonly versions: readonly (Version & { readonly isContext: boolean })[];
+  readonly next: number | undefined;
+  readonly isRecent: boolean;
+}
+
+interface UndeletesParts extends OpenerParts {
+  readonly kv: KvService;
+  readonly jobs: Jobs;
+  readonly previews: Previews;
+}
+
+export const undeleteJobKind = "undelete";
+const standbyText =
+  "this cluster is a read-only standby; to write the keys to its source, run keelson undelete with --into";
+const answerBytesMax = 2 * 1024 ** 2;
+
+export class Undeletes {
+  /** An entry is freed with its preview. */
+  readonly #opened = new WeakMap<OpenedSnapshot, OpenedDeletion>();
+
+  constructor(private readonly parts: UndeletesParts) {}
+
+  /** Lists the deletions in this member's retained history. Needs no leader. */
+  async list(rowsMax: number, call: Call): Promise<DeletionList> {
+    const { member } = this.parts;
+    using history = new RetainedHistory(member, call);
+    const { scan, start } = await history.scan({ kind: "prefix", name: "" }, true);
+    const removals: Removal[] = [];
+    for (const removal of scan.newestFirst()) {
+      removals.push(removal);
+      await history.pace();
+    }
+    const { rows, total } = await listDeletions(removals, rowsMax, history.pace);
+    for (const [at, row] of rows.entries()) {
+      if (row.target.kind !== "namespace") continue;
+      const target = { ...row.target, apiPrefix: undefined };
+      if ((await objectsNow(member, history, target)).length === 1) rows[at] = { ...row, target };
+    }
+    return { rows, total, start };
+  }
+
+  /** Starts the job that finds a deletion and opens it as a preview. */
+  async open(wanted: WantedDeletion, call: Call): Promise<Preview> {
+    const { member, previews } = this.parts;
+    await member.linearizable();
+    return previews.openDeletion(
+      `the deletion of ${targetText(wanted.target)}`,
+      wanted.target,
+      call,
+      async (load) => {
+        const opened = await new Opener(this.parts, wanted, load).open();
+        this.#opened.set(load.snapshot, opened);
+        const { deletion, items, source, warnings } = opened;
+        return { revision: deletion.revision, keys: items.length, source, warnings };
+      },
+    );
+  }
+
+  /** Predicts what {@link undelete} does now. `keysMax` limits the list of keys to create. */
+  preview(id: string, keysMax: number, call: Call): Promise<PlanReport & { readonly deletion: Deletion }> {
+    return this.#use(id, async (opened) => ({
+      deletion: opened.deletion,
+      ...planReportOf(await this.#plan(opened, call), opened.survivors, keysMax),
+    }));
+  }
+
+  /** Starts the job that creates the missing keys. It plans again, because the store may have changed since the preview. */
+  async undelete(id: string, call: Call): Promise<JobView> {
+    const { member, jobs, kv } = this.parts;
+    const readOnly = readOnlyRefusalOf(member, "keys");
+    if (readOnly !== undefined) throw refuse(readOnly);
+    await this.#use(id, async () => {});
+    return jobs.start(undeleteJobKind, call, (job) =>
+      this.#use(id, async (opened, snapshot): Promise<UndeleteResult> => {
+        const plan = await this.#plan(opened, job);
+        if (plan.rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, plan.rejection);
+        const restoring = Object.assign(new PlainCall(job.caller, undefined, job), { isRestore: true });
+        job.onCancel(() => restoring.cancel());
+        const tally = new Tally();
+        await writePlan(
+          plan,
+          {
+            read: (keys) => versionsOf(snapshotSource(snapshot), keys),
+            async commit(txn) {
+              if (job.canceled) throw refuse("canceled");
+              return (await kv.txnResponse(txn, restoring)).succeeded;
+            },
+            progress: () => job.progress(tally.written, createdKeysOf(plan)),
+          },
+          tally,
+        );
+        return resultOf(plan, opened.survivors, tally);
+      }),
+    );
+  }
+
+  /** Reads the keys of a deletion from the position `from` on. */
+  deletedKeys(id: string, from: number): Promise<DeletedKeys & Pick<OpenedDeletion, "deletion">> {
+    const { member } = this.parts;
+    return this.#use(id, async ({ items, deletion }, snapshot) => {
+      const page = items.slice(from, from + pageKeysMax);
+      const versions: DeletedKeys["versions"][number][] = [];
+      const pace = pacer();
+      let bytes = 0;
+      for await (const version of versionsOf(
+        snapshotSource(snapshot),
+        page.map(({ key }) => key),
+      )) {
+        versions.push({ ...version, isContext: page[versions.length]!.isContext });
+        if ((bytes += version.value.length) >= answerBytesMax) break;
+        await pace();
+      }
+      const next = from + versions.length < items.length ? from + versions.length : undefined;
+      const isRecent =
+        next === undefined && (await wasDeletedRecently(member.state, items, member.logTimeMs()));
+      return { deletion, versions, next, isRecent };
+    });
+  }
+
+  async #plan({ items }: OpenedDeletion, call: Call): Promise<UndeletePlan> {
+    const { member } = this.parts;
+    await member.linearizable();
+    const isRecent = await wasDeletedRecently(member.state, items, member.logTimeMs());
+    using history = new RetainedHistory(member, call);
+    const plan = await planUndelete(items, presentOf(member, history), isRecent);
+    const readOnly = readOnlyRefusalOf(member, "keys");
+    if (readOnly === undefined) return plan;
+    return { ...plan, rejection: readOnly === "standby" ? standbyText : refusals[readOnly].text };
+  }
+
+  #use<Outcome>(
+    id: string,
+    work: (opened: OpenedDeletion, snapshot: OpenedSnapshot) => Promise<Outcome>,
+  ): Promise<Outcome> {
+    return this.parts.previews.useDeletion(id, (snapshot) => work(this.#opened.get(snapshot)!, snapshot));
+  }
+}

@@ -1,0 +1,69 @@
+/** The fields of Services, Jobs, claims and volumes that decide what happens when a deleted object returns. */
+import { isRecord } from "../field-diff";
+import { volumeKey } from "./key-paths";
+import { readObject } from "./object";
+import type { StoredObject } from "./stored-object";
+
+export interface Details {
+  /** Of a Service: what only one Service can have, such as "cluster IP 10.96.0.7" and "node port 30080". */
+  readonly addresses?: readonly string[];
+  readonly hasNodePort?: boolean;
+  /** Of a Service: whether a controller maintains its Endpoints. */
+  readonly hasSelector?: boolean;
+  /** Of a Job: whether it is neither finished nor suspended. */
+  readonly isActive?: boolean;
+  /** Of a claim: the key of its volume. */
+  readonly volumeKey?: string;
+  /** Of a volume: the UID of its claim. */
+  readonly claimUid?: string;
+}
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const fieldsOf = (value: unknown): Fields => (isRecord(value) ? value : {});
+const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : []);
+const isText = (value: unknown): value is string => typeof value === "string" && value !== "";
+
+const readers: Readonly<Record<string, (spec: Fields, status: Fields, prefix: string) => Details>> = {
+  Service(spec) {
+    const ips = [spec["clusterIP"], ...listOf(spec["clusterIPs"])]
+      .filter(isText)
+      .filter((ip) => ip !== "None");
+    const ports = [
+      spec["healthCheckNodePort"],
+      ...listOf(spec["ports"]).map((one) => fieldsOf(one)["nodePort"]),
+    ]
+      .filter((port) => typeof port === "number")
+      .filter((port) => port > 0);
+    return {
+      addresses: [
+        ...new Set([...ips.map((ip) => `cluster IP ${ip}`), ...ports.map((port) => `node port ${port}`)]),
+      ],
+      hasNodePort: ports.length > 0,
+      hasSelector: Object.keys(fieldsOf(spec["selector"])).length > 0,
+    };
+  },
+  "Job.batch"(spec, status) {
+    const isFinished = listOf(status["conditions"])
+      .map(fieldsOf)
+      .some((one) => (one["type"] === "Complete" || one["type"] === "Failed") && one["status"] === "True");
+    return { isActive: !isFinished && spec["suspend"] !== true };
+  },
+  PersistentVolumeClaim: ({ volumeName }, _status, prefix) =>
+    isText(volumeName) ? { volumeKey: volumeKey(prefix, volumeName) } : {},
+  PersistentVolume({ claimRef }) {
+    const { uid } = fieldsOf(claimRef);
+    return isText(uid) ? { claimUid: uid } : {};
+  },
+};
+
+/** Decodes `value` only if its type has details. */
+export async function detailsOf(
+  { type, prefix }: StoredObject,
+  value: Uint8Array,
+): Promise<Details | undefined> {
+  if (!Object.hasOwn(readers, type)) return undefined;
+  const decoded = await readObject(value);
+  if (typeof decoded === "string") return undefined;
+  return readers[type]!(fieldsOf(decoded.object["spec"]), fieldsOf(decoded.object["status"]), prefix);
+}

@@ -1,0 +1,164 @@
+/**
+ * Decides which deleted objects return, in which order, and what will not be as before. Controllers and the garbage
+ * collector react to each write, so the order matters; `README.md` explains it.
+ */
+import { fromBinaryString } from "../../base/bytes";
+import { plainLine } from "../visible";
+import { hasController, isContainer, isPod } from "./deletion-rules";
+import { definitionKeysOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
+import type { Details } from "./object-details";
+import { definitionType, namespaceType, type StoredObject } from "./stored-object";
+
+/** One version of a key. `object` is undefined if the value is not a Kubernetes object. */
+export interface Described {
+  readonly key: string;
+  readonly object: StoredObject | undefined;
+  readonly details: Details | undefined;
+}
+
+/** What the rules may ask about other keys. */
+export interface Surroundings {
+  /** A key before the deletion. Only selected keys, their owners and their containers are known. */
+  before(key: string): Described | undefined;
+  ownerOf(uid: string): Described | undefined;
+  /** A key as it is now. Undefined if it is missing. */
+  now(key: string): Described | undefined;
+  /** What happens to a missing key. It must have been decided already. */
+  outcomeOf(key: string): Outcome["kind"] | undefined;
+  /** The key of the Service that has this address now. */
+  serviceWith(prefix: string, address: string): string | undefined;
+}
+
+/** A key is "left out" if that is what the user wants anyway. It is "skipped" if it is wanted but cannot return. */
+export type Outcome =
+  { readonly kind: "create" | "left-out" } | { readonly kind: "skipped"; readonly reason: string };
+
+/** Keys are written in the order of these numbers. */
+export const stages = { customResources: 0, definitions: 1, others: 2, encrypted: 3, namespaces: 4 } as const;
+
+const shown = (key: string): string => plainLine(fromBinaryString(key));
+
+const ownersOf = ({ object }: Described, around: Surroundings): (Described | undefined)[] =>
+  (object?.owners ?? []).map(({ uid }) => around.ownerOf(uid));
+
+function containerOf(keys: readonly string[], type: string, around: Surroundings): Described | undefined {
+  return keys.map((key) => around.before(key)).find((one) => one?.object?.type === type);
+}
+
+const namespaceOf = ({ key }: Described, around: Surroundings): Described | undefined =>
+  containerOf(namespaceKeysOf(key), namespaceType, around);
+
+const definitionOf = ({ key }: Described, around: Surroundings): Described | undefined =>
+  containerOf(definitionKeysOf(key), definitionType, around);
+
+const willExist = ({ key }: Described, around: Surroundings): boolean =>
+  around.now(key) !== undefined || around.outcomeOf(key) === "create";
+
+/** The keys whose outcome must be decided before that of `item`. */
+export function parentsOf(item: Described, around: Surroundings): Described[] {
+  return [...ownersOf(item, around), namespaceOf(item, around)].filter((one) => one !== undefined);
+}
+
+/** Whether another object has taken the key. If the new one is encrypted, that is unknown. */
+function isReplaced(before: Described, around: Surroundings): boolean {
+  const uid = around.now(before.key)?.object?.uid;
+  return uid !== undefined && uid !== "" && uid !== before.object?.uid;
+}
+
+function isRecreatedByController({ key, object }: Described, around: Surroundings): boolean {
+  if (object === undefined) return false;
+  if (isPod(object) || object.type === "EndpointSlice.discovery.k8s.io") return hasController(object);
+  const serviceKey = serviceKeyOf(key);
+  return serviceKey !== undefined && around.before(serviceKey)?.details?.hasSelector === true;
+}
+
+/** The garbage collector deletes an object once all its owners are gone. An unknown owner may be an encrypted one. */
+function outcomeByOwners(item: Described, around: Surroundings): Outcome | undefined {
+  const owners = ownersOf(item, around);
+  const lost = owners.filter(
+    (owner): owner is Described =>
+      owner !== undefined && (!willExist(owner, around) || isReplaced(owner, around)),
+  );
+  if (lost.length === 0 || lost.length < owners.length) return undefined;
+  if (lost.some((owner) => isRecreatedByController(owner, around))) return { kind: "left-out" };
+  const { key } = lost[0]!;
+  if (around.outcomeOf(key) === "left-out") return { kind: "left-out" };
+  const state = around.now(key) === undefined ? "does not exist" : "was recreated with another UID";
+  return { kind: "skipped", reason: `its owner ${shown(key)} ${state}` };
+}
+
+/** Decides about a missing key whose lease, if any, still exists. */
+export function outcomeOf(item: Described, around: Surroundings): Outcome {
+  const { object, details } = item;
+  if (object?.isTerminating === true || isRecreatedByController(item, around)) return { kind: "left-out" };
+  const namespace = namespaceOf(item, around);
+  if (namespace !== undefined && !willExist(namespace, around))
+    return { kind: "skipped", reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist` };
+  for (const address of details?.addresses ?? []) {
+    const holder = around.serviceWith(object!.prefix, address);
+    if (holder !== undefined)
+      return { kind: "skipped", reason: `its ${address} now belongs to ${shown(holder)}` };
+  }
+  return outcomeByOwners(item, around) ?? { kind: "create" };
+}
+
+/** `stageOf` returns the stage of a key that is created. No object is written before one of its owners. */
+export function stageOfObject(
+  item: Described,
+  around: Surroundings,
+  stageOf: (key: string) => number | undefined,
+): number {
+  const ofOwners = ownersOf(item, around).map((owner) => (owner && stageOf(owner.key)) ?? 0);
+  return ofOwners.reduce((a, b) => Math.max(a, b), ownStageOf(item, around));
+}
+
+function ownStageOf(item: Described, around: Surroundings): number {
+  const { object } = item;
+  if (object?.type === namespaceType) return stages.namespaces;
+  if (object?.type === definitionType) return stages.definitions;
+  const definition = definitionOf(item, around);
+  if (definition !== undefined && around.outcomeOf(definition.key) === "create")
+    return stages.customResources;
+  return object?.isEncrypted === true ? stages.encrypted : stages.others;
+}
+
+/** Says what will not be as before once `item` is created. All outcomes must have been decided. */
+export function cautionsOf(item: Described, around: Surroundings): string[] {
+  const { details } = item;
+  const definition = definitionOf(item, around);
+  return [
+    details?.isActive === true && "the Job had not finished, and will run again",
+    details?.volumeKey !== undefined && volumeCaution(item, details.volumeKey, around),
+    details?.hasNodePort === true && "the API server needs a few minutes to reserve its node port again",
+    definition !== undefined &&
+      !willExist(definition, around) &&
+      `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,
+  ].filter((text) => text !== false);
+}
+
+function volumeCaution(claim: Described, key: string, around: Surroundings): string | false {
+  const volume = around.now(key);
+  const name = `its volume ${shown(lastSegmentOf(key))}`;
+  if (volume === undefined && around.outcomeOf(key) !== "create")
+    return `${name} no longer exists, and its data does not return`;
+  if (volume?.object?.isTerminating === true) return `${name} is being deleted`;
+  const claimUid = volume?.details?.claimUid;
+  return claimUid !== undefined && claimUid !== claim.object!.uid && `${name} is now bound to another claim`;
+}
+
+/**
+ * Whether Kubernetes is still deleting this key, so that it would also delete what is put back. `isRecent` says that
+ * the deletion has made progress in the last few seconds.
+ */
+export function isBeingDeleted(item: Described, around: Surroundings, isRecent: boolean): boolean {
+  const [before, now] = [item.object, around.now(item.key)];
+  if (before === undefined || now?.object === undefined) return false;
+  // A terminating container deletes its contents, even if it is not the one that was selected.
+  if (isContainer(before)) return now.object.isTerminating;
+  if (before.isTerminating || isReplaced(item, around) || isRecreatedByController(item, around)) return false;
+  if (now.object.isTerminating) return true;
+  const owners = ownersOf(now, around);
+  const awaitsCollection =
+    owners.length > 0 && owners.every((owner) => owner !== undefined && around.now(owner.key) === undefined);
+  return isRecent && awaitsCollection;
+}
