@@ -71,6 +71,7 @@ const usageExitCodes: Record<CommandName, number> = {
   completion: 1,
   backup: 2,
   restore: 2,
+  undelete: 2,
   snapshot: 2,
   migrate: 2,
   health: 2,

@@ -127,6 +127,11 @@ export const commands = {
     summary: "restore a running cluster to a point in time, backup or snapshot",
     load: async () => (await import("./restore/restore")).restoreCommand,
   },
+  undelete: {
+    group: "backups",
+    summary: "list recent deletions; bring back a namespace, key or prefix",
+    load: async () => (await import("./undelete/undelete")).undeleteCommand,
+  },
   snapshot: {
     group: "backups",
     summary: "save the data to one file, and verify or restore such files",

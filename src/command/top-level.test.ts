@@ -86,7 +86,7 @@ test.each([
   ["membr list", `"keelson ctl member list"`],
   ["rm foo", `"keelson ctl del foo"`],
   ["delte foo", `"keelson ctl del foo"`],
-  ["undelete foo", `unknown command "undelete"; run "keelson --help" for a list of commands`],
+  ["frobnicate foo", `unknown command "frobnicate"; run "keelson --help" for a list of commands`],
   ["stauts", `"keelson status"`],
   ["etcdctl get foo", `"keelson ctl get foo"`],
   ["user add ada:secret", `"keelson ctl user add ..."`],

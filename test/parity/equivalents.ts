@@ -293,6 +293,13 @@ export const commandsOfOperations: Readonly<Record<string, readonly string[] | E
   confirmRestore: ["restore --confirm 0123456789abcdef"],
   listPreviews: exempt("`keelson restore` keeps no preview open between runs"),
   deletePreview: ["restore --latest --dry-run"],
+  listDeletions: ["undelete --limit 50"],
+  openDeletion: [
+    "undelete --namespace shop --since 7d --dry-run",
+    "undelete KEY --to-revision 7 --from /backups",
+  ],
+  undelete: ["undelete --prefix app/ --yes"],
+  listDeletedKeys: ["undelete --namespace shop"],
 
   getAuth: ["ctl auth status"],
   enableAuth: ["ctl auth enable"],

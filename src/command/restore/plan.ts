@@ -10,8 +10,8 @@ import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
+import type { Opening } from "./open-preview";
 import { newerKeysLines, type Scope, scopeText } from "./scope";
-import type { Opening } from "./source";
 
 type Counts = PreviewKeysJson["counts"];
 type Row = PreviewKeysJson["rows"][number];

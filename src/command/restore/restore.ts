@@ -1,32 +1,28 @@
 /** The command `keelson restore`, which restores a running cluster through a preview on one of its members. */
-import { constants } from "node:os";
 import { plural } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
-import { RestUnreachable } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
 import type { Copied, CopyResult } from "../../service/restore/copy-back";
 import { withoutLeaseWarning } from "../../service/restore/revert";
-import { destinationTimeoutMs } from "../backup/common";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, inGroup, nonEmpty, wholeNumber } from "../framework/flag";
 import { complain, printBytes, printLines } from "../framework/output";
-import { progressOf, reportFlags } from "../framework/report";
+import { reportFlags } from "../framework/report";
 import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { followJob, type JobOptions, runJob } from "../rest-job";
-import { getBody, sendRequest } from "../rest-request";
+import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
+import { OpenPreview, skippedExitCode } from "./open-preview";
 import { changesOf, compare, copyRequestOf, type Plan, planLines, undoLines, withForecast } from "./plan";
 import { type Scope, scopeText } from "./scope";
-import { type Opening, openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
+import { openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
 
-const skippedExitCode = 3;
 const partialFlags = ["prefix", "only-key", "keys-only", "keep-added"];
 const restoreOnlyFlags = [...partialFlags, "with-users", "print-value", "from", "series"];
 
@@ -91,29 +87,24 @@ export const restoreCommand = command({
     if (flags.list === true) return listRestores(remote, flags.writeOut);
     if (flags.confirm !== undefined) return discardPreviousState(remote, flags.confirm, flags);
     const undone = flags.undo === undefined ? undefined : await findRestore(remote, flags.undo);
-    const { client, preview } = await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say);
-    const session = new Session(remote, { client, preview }, call);
-    try {
-      return await session.run(flags.withUsers ?? undone?.withUsers ?? false);
-    } finally {
-      await session.close();
-    }
+    const opening = await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say);
+    await using open = new OpenPreview(remote, opening, flags);
+    return await new Session(open, call).run(flags.withUsers ?? undone?.withUsers ?? false);
   },
 });
 
 class Session {
   constructor(
-    private readonly remote: Remote,
-    private readonly opening: Opening,
+    private readonly open: OpenPreview,
     private readonly call: RestoreCall,
   ) {}
 
   async run(withUsers: boolean): Promise<number | void> {
     const { flags, say } = this.call;
-    const preview = await this.#opened();
+    const preview = await this.open.ready("reading the source");
     for (const warning of preview.warnings ?? []) say(safe(`warning: ${warning}`));
     if (flags.printValue === true) return this.#printValue(flags.onlyKey!);
-    const plan = await this.#closingOnSignal(this.#plan(preview, withUsers));
+    const plan = await this.open.closingOnSignal(this.#plan(preview, withUsers));
     const isText = flags.writeOut !== "json";
     if (isText) printLines(planLines(plan));
     const { rejection, expired = 0 } = plan.forecast ?? {};
@@ -129,35 +120,8 @@ class Session {
       plan.mode === "keys"
         ? `Restore ${plural(changesOf(plan) - expired, "key")}?`
         : "Replace the whole store?";
-    await this.#closingOnSignal(confirm(flags, question));
+    await this.open.closingOnSignal(confirm(flags, question));
     return plan.mode === "keys" ? this.#copy(plan) : this.#replace(plan);
-  }
-
-  /** Frees the preview's disk space. If the member does not respond, the preview expires automatically. */
-  async close(): Promise<void> {
-    const { client, preview } = this.opening;
-    try {
-      await client.request("DELETE", `/previews/${preview.id}`);
-    } catch (error) {
-      if (!(error instanceof RestUnreachable)) throw error;
-    }
-  }
-
-  async #closingOnSignal<Result>(work: Promise<Result>): Promise<Result> {
-    const interrupted = () => void this.close().finally(() => process.exit(128 + constants.signals.SIGINT));
-    process.once("SIGINT", interrupted);
-    try {
-      return await work;
-    } finally {
-      process.off("SIGINT", interrupted);
-    }
-  }
-
-  async #opened(): Promise<PreviewJson> {
-    const { client, preview } = this.opening;
-    const options = { what: "reading the source", ifIncomplete: "nothing was changed" };
-    await followJob(client, preview.job, this.#withProgress(options));
-    return getBody(this.remote, `/previews/${preview.id}`, { client });
   }
 
   async #plan(preview: PreviewJson, withUsers: boolean): Promise<Plan> {
@@ -171,9 +135,9 @@ class Session {
         : { kind: "key", name: bytesOf(onlyKey) };
     const isPartial = isHistory || scope.name.length > 0 || keysOnly === true || keepAdded;
     await this.#catchUp();
-    const comparison = await compare(this.remote, this.opening, scope, limit);
+    const comparison = await compare(this.open.remote, this.open.opening, scope, limit);
     const mode = isPartial ? "keys" : "replace";
-    return withForecast(this.remote, this.opening, {
+    return withForecast(this.open.remote, this.open.opening, {
       preview,
       point: pointOf(this.call.flags),
       mode,
@@ -188,7 +152,7 @@ class Session {
   async #catchUp(): Promise<void> {
     const path = "/keys?prefix64=AA&countOnly=true";
     try {
-      await sendRequest(this.remote, { method: "GET", path, client: this.opening.client });
+      await sendRequest(this.open.remote, { method: "GET", path, client: this.open.client });
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       const problem = `the member's data may be stale: ${error.message}`;
@@ -198,7 +162,7 @@ class Session {
   }
 
   async #printValue(key: string): Promise<void> {
-    const { client, preview } = this.opening;
+    const { client, preview } = this.open.opening;
     const path = `/previews/${preview.id}/value?key64=${base64Of(key)}`;
     const response = await client.download(path, 0);
     if (response.ok) return printBytes(await response.bytes());
@@ -208,7 +172,7 @@ class Session {
 
   async #copy(plan: Plan): Promise<number> {
     const { scope, revision } = plan;
-    const copied = await this.#start<Copied & Partial<CopyResult>>("copy", copyRequestOf(plan), {
+    const copied = await this.open.run<Copied & Partial<CopyResult>>("copy", copyRequestOf(plan), {
       what: "the restore",
       ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
       checkWith: "--dry-run",
@@ -239,7 +203,7 @@ class Session {
     const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
     // A restore that succeeds may end this command's own access, before it has read the result.
     const login = plan.withUsers ? ". If it has succeeded, log in with a restored user and password" : "";
-    const result = await this.#start<{ restore: string; revision: string }>(
+    const result = await this.open.run<{ restore: string; revision: string }>(
       "restore",
       { withUsers: plan.withUsers, fingerprint },
       { what: "the restore", checkWith: listCommandText + login },
@@ -251,18 +215,6 @@ class Session {
       "To undo the restore instead:",
       safe(`  keelson restore --undo ${result.restore}`),
     ]);
-  }
-
-  #start<Result>(action: "copy" | "restore", body: object, options: JobOptions): Promise<Result> {
-    const { client, preview } = this.opening;
-    const path = `/previews/${preview.id}/${action}`;
-    const request = { path, body, client, timeoutMinMs: destinationTimeoutMs };
-    return runJob(this.remote, request, this.#withProgress(options));
-  }
-
-  #withProgress(options: JobOptions): JobOptions {
-    // The jobs count in different units, so no rate is shown.
-    return { ...options, progress: { ...progressOf(this.call.flags), unit: undefined } };
   }
 
   #report(plan: Plan, result: object | undefined, lines: readonly string[]): void {

@@ -4,12 +4,11 @@ import { basename } from "node:path";
 import { messageOf } from "../../base/errors";
 import { parseHistoryPoint } from "../../base/domain/history-point";
 import { timeHint } from "../../base/text/time";
-import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean, custom } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { decryptedUpload, IdentityRequired } from "../../service/restore/identities";
-import { destinationTimeoutMs, seriesFlag, withQuery } from "../backup/common";
+import { seriesFlag, withQuery } from "../backup/common";
 import { identityHeaders } from "../backup/identity-header";
 import { base64Of } from "../framework/byte-text";
 import { Failure } from "../framework/failure";
@@ -19,15 +18,18 @@ import { progressOf, type ReportFlags } from "../framework/report";
 import { historyPoint } from "../history-point";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { type RestRequest, sendRequest } from "../rest-request";
+import { sendRequest } from "../rest-request";
 import { identitiesOf, identityFlags } from "../snapshot/age-files";
+import { type Opening, startOpening } from "./open-preview";
 
 /** A bare number is rejected, because "1540" or "5" was probably not meant as a revision. */
-const timeType = custom("time", (text) => {
+export const timeType = custom("time", (text) => {
   const kind = parseHistoryPoint(text, Date.now())?.kind;
   if (kind === "time" || kind === "moment") return text;
   throw new BadValue(`"${text}" is not ${timeHint}; for a revision, use --to-revision`);
 });
+
+export const revisionType = wholeNumber(1, 10 ** 15 - 1);
 
 export const restoreId = matching("id", /^[0-9a-f]{16}$/, "a restore ID; see keelson restore --list");
 
@@ -37,7 +39,7 @@ const sources = {
     timeType,
     'restore to a time, such as "5 min ago" or 15:40 (UTC unless a zone is specified)',
   ),
-  "to-revision": flag(wholeNumber(1, 10 ** 15 - 1), "restore to a revision"),
+  "to-revision": flag(revisionType, "restore to a revision"),
   latest: flag(boolean, "restore the latest state in the backups and the archived log"),
   backup: flag(nonEmpty("name"), "restore this backup; see keelson backup list"),
   snapshot: flag(nonEmpty("name"), "restore this stored snapshot; see keelson snapshot list"),
@@ -63,11 +65,6 @@ export const sourceFlags = {
 
 type SourceFlags = ValuesOf<typeof sourceFlags> & ReportFlags;
 
-export interface Opening {
-  readonly client: RestClient;
-  readonly preview: PreviewJson;
-}
-
 export const pointOf = ({ to, toTime, toRevision }: SourceFlags): string | undefined =>
   to ?? toTime ?? toRevision?.toString();
 
@@ -80,23 +77,18 @@ export async function openSource(
 ): Promise<Opening> {
   const { file, snapshot, undo, backup, from: destination, series } = flags;
   if (file !== undefined) return upload(remote, file, flags);
-  const send = async (request: Omit<RestRequest, "method">): Promise<Opening> => {
-    const { client, body } = await sendRequest<PreviewJson>(remote, {
-      method: "POST",
-      isReadOnly: true,
-      timeoutMinMs: destinationTimeoutMs,
-      ...request,
-    });
-    return { client, preview: body! };
-  };
-  if ((snapshot ?? undo) !== undefined) return send({ path: "/previews", body: { snapshot, before: undo } });
+  if ((snapshot ?? undo) !== undefined)
+    return startOpening(remote, { path: "/previews", body: { snapshot, before: undo } });
   const headers = identityHeaders(flags, remote, say);
   const at = pointOf(flags);
   const prefix64 = prefix && base64Of(prefix);
   if (at !== undefined)
-    return send({ path: "/previews", body: { at, prefix64, destination, series }, headers });
+    return startOpening(remote, { path: "/previews", body: { at, prefix64, destination, series }, headers });
   const name = backup?.replace(/\.db$/, "");
-  return send({ path: withQuery("/backups/previews", { destination, name, series }), headers });
+  return startOpening(remote, {
+    path: withQuery("/backups/previews", { destination, name, series }),
+    headers,
+  });
 }
 
 /** An encrypted file is decrypted here, so that the identity does not leave this machine. */

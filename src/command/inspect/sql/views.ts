@@ -12,6 +12,7 @@ import { SettingsTable } from "../../../state/database/settings-table";
 import { writerReader } from "../../../state/history/writers";
 import { storedKinds } from "../../../state/stored-kinds";
 import type { Progress } from "../../../storage/snapshot-file";
+import { writerTexts } from "../../writer-text";
 
 /** Decodes UTF-8 bytes to text. Bytes with a NUL stay a blob, because SQLite's text functions stop at a NUL. */
 const readable = (bytes: Uint8Array): string | Uint8Array =>
@@ -23,12 +24,6 @@ const versionColumns = `key,
   (SELECT strftime('%Y-%m-%d %H:%M:%S', time_ms / 1000, 'unixepoch') FROM time_marks
     WHERE revision <= mod_revision ORDER BY revision DESC LIMIT 1) AS time,
   writer, client`;
-
-const writerTexts = {
-  "admin-token": "admin token",
-  "lease-expiry": "lease expiry",
-  rollback: "automatic rollback",
-} as const;
 
 /** The views that users can query. A view shadows a stored table of the same name, such as `leases`. */
 const views = {

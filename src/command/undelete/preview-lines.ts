@@ -1,0 +1,72 @@
+/** The text of an undelete's preview. */
+import { toBinaryString } from "../../base/bytes";
+import { countOf, plural } from "../../base/text/format";
+import type { PreviewJson } from "../../rest/operations/restore";
+import type { DeletionJson, UndeletePlanJson } from "../../rest/operations/undelete";
+import { targetText } from "../../service/undelete/target";
+import { factLines } from "../backup/common";
+import { safe } from "../inspect/screen";
+import { bytesIn } from "../json-bytes";
+import { timeOf } from "../result";
+import { writerText } from "../writer-text";
+
+type KeyJson = UndeletePlanJson["create"][number];
+
+/** The caller must escape the result. */
+export function targetTextOf(deletion: Omit<DeletionJson, "exact">): string {
+  const nameIn = (field: "key" | "prefix"): string | undefined =>
+    field in deletion || `${field}64` in deletion ? toBinaryString(bytesIn(deletion, field)) : undefined;
+  const [key, prefix] = [nameIn("key"), nameIn("prefix")];
+  if (deletion.namespace !== undefined)
+    return targetText({ kind: "namespace", name: deletion.namespace, apiPrefix: prefix });
+  return targetText(key === undefined ? { kind: "prefix", name: prefix ?? "" } : { kind: "key", name: key });
+}
+
+/** `total` includes the keys that are not in `keys`. */
+export function keyLines(
+  title: string,
+  keys: readonly (KeyJson & { readonly text?: string })[],
+  total: number,
+): string[] {
+  if (keys.length === 0) return [];
+  return [
+    "",
+    title,
+    ...keys.map(
+      (one) => `  ${safe(bytesIn(one, "key"))}${one.text === undefined ? "" : `: ${safe(one.text)}`}`,
+    ),
+    ...(total > keys.length ? [`  ... and ${countOf(total - keys.length)} more`] : []),
+  ];
+}
+
+/** `into` is the URL of the cluster that is written to, if that is not the one with the preview. */
+export function previewLines(
+  { source, origin, warnings = [] }: PreviewJson,
+  { deletion, counts, create, skipped, cautions, notes }: UndeletePlanJson,
+  into: string | undefined,
+): string[] {
+  const { revision, time, writer, exact } = deletion;
+  const keysIfAny = (count: number): string | undefined => (count === 0 ? undefined : plural(count, "key"));
+  const namesRevision = origin === "history" || new RegExp(`revision ${revision}\\b`).test(source);
+  return [
+    ...factLines([
+      ["Undelete", targetTextOf(deletion)],
+      ["Deletion began", time && timeOf(time)],
+      ["Deleted by", (writer && writerText(writer)) || undefined],
+      ["Source", namesRevision ? source : `${source} (revision ${revision})`],
+      ["Exact", exact ? undefined : "NO: this is an earlier backup; see the warning below"],
+      ["Write to", into],
+      ["To create", plural(counts.create, "key")],
+      ["Existing", counts.existing === 0 ? undefined : `${plural(counts.existing, "key")}, not changed`],
+      ["Left out", keysIfAny(counts.leftOut)],
+      ["Skipped", keysIfAny(counts.skipped)],
+    ]),
+    ...keyLines("Keys to create:", create, counts.create),
+    ...keyLines("Skipped keys:", skipped, counts.skipped),
+    ...keyLines("Not as before:", cautions, counts.cautions),
+    "",
+    ...notes.map(safe),
+    // Last, so that they are directly above the prompt.
+    ...warnings.flatMap((warning) => ["", `WARNING: ${safe(warning)}.`]),
+  ];
+}

@@ -1,0 +1,162 @@
+/** The command `keelson undelete`, which lists deletions, and creates the keys that one of them removed. */
+import { countOf, plural } from "../../base/text/format";
+import { printableJson } from "../../base/text/printable-json";
+import { BadUsage } from "../../config/bad-usage";
+import type { PreviewJson } from "../../rest/operations/restore";
+import type { DeletionJson, UndeletePlanJson } from "../../rest/operations/undelete";
+import type { UndeleteResult } from "../../service/undelete/report";
+import { identityHeaders } from "../backup/identity-header";
+import { base64Of } from "../framework/byte-text";
+import { command } from "../framework/command-line";
+import { confirm } from "../framework/confirm";
+import { Failure } from "../framework/failure";
+import { complain, printLines } from "../framework/output";
+import { Remote } from "../inspect/remote";
+import { safe } from "../inspect/screen";
+import { OpenPreview, skippedExitCode, startOpening } from "../restore/open-preview";
+import { type Destination, ownCluster } from "./destination";
+import { firstRelease, type UndeleteCall, undeleteFlags } from "./flags";
+import { listDeletions } from "./list";
+import { keyLines, previewLines, targetTextOf } from "./preview-lines";
+
+export const undeleteCommand = command({
+  usage: "[key]",
+  details:
+    "Without a key, --namespace or --prefix, lists the deletions in the retained history. Otherwise finds the " +
+    "latest deletion of that target, in the retained history and then in the backups, shows a preview, and " +
+    "prompts before it writes. It only creates keys that are missing, and never overwrites or deletes one, so " +
+    "you can finish an interrupted run by running the same command again. A Kubernetes object comes with its " +
+    "dependents, and keeps its UID. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
+  examples: [
+    "%",
+    "% --namespace shop",
+    "% /registry/deployments/shop/web --dry-run",
+    "% --prefix app/orders/ --since 7d --identity key.txt",
+  ],
+  offers: ["key"],
+  flags: undeleteFlags,
+  async run(call) {
+    const { flags, say } = call;
+    const target = targetOf(call);
+    if (target === undefined) return listDeletions(call);
+    const remote = await Remote.of(flags);
+    const opening = await startOpening(remote, {
+      path: "/deletion-previews",
+      body: {
+        ...target,
+        at: flags.toTime ?? flags.toRevision?.toString(),
+        since: flags.since && Math.ceil(flags.since / 1_000),
+        destination: flags.from,
+        series: flags.series,
+      },
+      headers: identityHeaders(flags, remote, say),
+      since: firstRelease,
+    }).catch(withIdentityAdvice);
+    await using open = new OpenPreview(remote, opening, flags);
+    return await undelete(open, ownCluster(open), call);
+  },
+});
+
+/** The fields of the request that name what was deleted. Undefined if the user has named nothing. */
+function targetOf({ flags: { namespace, prefix }, arguments: [key] }: UndeleteCall): object | undefined {
+  if (key === undefined)
+    return (namespace ?? prefix) === undefined
+      ? undefined
+      : { namespace, prefix64: prefix && base64Of(prefix) };
+  if (namespace !== undefined)
+    throw new BadUsage("a key cannot be used with --namespace; for one object, pass only its full key");
+  if (prefix !== undefined)
+    throw new BadUsage("a key cannot be used with --prefix, which takes the prefix as its value");
+  if (key === "") throw new BadUsage("the key must not be empty");
+  return { key64: base64Of(key) };
+}
+
+/** A job reports its error only as text, and the member's text does not always name the flag. */
+function withIdentityAdvice(error: unknown): never {
+  const lacksIdentity = /no identity was specified|is not encrypted to the specified identity/;
+  if (
+    !(error instanceof Failure) ||
+    !lacksIdentity.test(error.message) ||
+    error.message.includes("--identity")
+  )
+    throw error;
+  const message = `${error.message.replace(/\.$/, "")}; pass the matching private key with --identity`;
+  throw new Failure(error.exitCode, message);
+}
+
+async function undelete(open: OpenPreview, destination: Destination, call: UndeleteCall): Promise<number> {
+  const { flags, say } = call;
+  const isText = flags.writeOut !== "json";
+  const preview = await open.ready("the search").catch(withIdentityAdvice);
+  const plan = await open.closingOnSignal(destination.plan(flags.limit));
+  const { deletion, counts, rejection } = plan;
+  const lines = previewLines(preview, plan, undefined);
+  const report = (result: UndeleteResult | undefined, text: string): void =>
+    printLines(isText ? ["", text] : [jsonOf(call, preview, plan, result)]);
+  const prompts = flags.yes !== true && flags.dryRun !== true && rejection === undefined && counts.create > 0;
+  if (isText) printLines(lines);
+  else if (prompts) complain(lines.join("\n"));
+  else for (const warning of preview.warnings ?? []) say(safe(`warning: ${warning}`));
+
+  if (rejection !== undefined) {
+    if (!isText && flags.dryRun === true) report(undefined, "");
+    throw new Failure(1, safe(rejection));
+  }
+  if (flags.dryRun === true) {
+    report(undefined, "Dry run: nothing was changed.");
+    return 0;
+  }
+  if (counts.create === 0) {
+    const isComplete = counts.skipped === 0;
+    report(
+      undefined,
+      isComplete ? "Nothing to undelete." : `No key was created: ${plural(counts.skipped, "key")} skipped.`,
+    );
+    return isComplete ? 0 : skippedExitCode;
+  }
+  const from = deletion.exact ? "" : " from an earlier backup";
+  await open.closingOnSignal(confirm(flags, `Create ${plural(counts.create, "key")}${from}?`));
+  const result = await destination.write(repeatAdvice(call, deletion));
+  report(result, resultText(deletion, result));
+  if (isText) printLines(surpriseLines(plan, result));
+  return result.skipped + result.conflicts > 0 ? skippedExitCode : 0;
+}
+
+/** A time such as "5 min ago" would select other keys in the next run. */
+function repeatAdvice({ flags }: UndeleteCall, { revision }: DeletionJson): string {
+  const change = flags.toTime === undefined ? "" : `, with --to-revision ${revision} instead of --to-time`;
+  return `run the same command again to finish it${change}`;
+}
+
+function resultText(deletion: DeletionJson, { created, skipped, conflicts }: UndeleteResult): string {
+  const counts = [
+    `${plural(created, "key")} created`,
+    skipped > 0 && `${countOf(skipped)} skipped`,
+    conflicts > 0 && `${countOf(conflicts)} created by another client meanwhile`,
+  ].filter((count) => count !== false);
+  const verb = skipped + conflicts === 0 ? "Undeleted" : "Partially undeleted";
+  const from = deletion.exact ? "" : " from an earlier backup";
+  return safe(`${verb} ${targetTextOf(deletion)}${from}: ${counts.join(", ")}.`);
+}
+
+/** Names the keys that were not written, although the preview did not say so. */
+function surpriseLines(plan: UndeletePlanJson, result: UndeleteResult): string[] {
+  const idOf = ({ key, key64 }: UndeleteResult["firstSkipped"][number]): string =>
+    JSON.stringify([key, key64]);
+  const announced = new Set(plan.skipped.map(idOf));
+  const added = result.firstSkipped.filter((one) => !announced.has(idOf(one)));
+  const conflicts = result.firstConflicts.map((key) => ({ key }));
+  return [
+    ...keyLines("Skipped since the preview:", added, result.skipped - plan.counts.skipped),
+    ...keyLines("Created by another client, and not changed:", conflicts, result.conflicts),
+  ];
+}
+
+function jsonOf(
+  { flags }: UndeleteCall,
+  { source, origin, warnings }: PreviewJson,
+  plan: UndeletePlanJson,
+  result: UndeleteResult | undefined,
+): string {
+  return printableJson({ source, origin, warnings, ...plan, dryRun: flags.dryRun === true, result });
+}
