@@ -4,6 +4,7 @@ import { Catalog, type Contents } from "../../backup/catalog";
 import { UnusableBackup } from "../../backup/import-backup";
 import { buildDatabase } from "../../backup/replay";
 import { endOf, type RestorePlan } from "../../backup/restore-plan";
+import { pathOf } from "../../backup/segment";
 import type { Revision } from "../../base/ids";
 import type { ReportProgress } from "../../base/ports";
 import { BackupError, MissingIdentity } from "../../destination/backup-error";
@@ -101,7 +102,7 @@ function ownContents({ destination }: Store, contents: Contents, series: readonl
   };
 }
 
-/** After a damaged snapshot, an earlier backup's log covers its time. After a damaged log, only the snapshots do. */
+/** After a damaged snapshot, an earlier backup's log covers its time. A damaged segment leaves a gap. */
 function withoutUnusable(
   contents: Contents,
   { backup, segments }: RestorePlan,
@@ -109,7 +110,8 @@ function withoutUnusable(
 ): Contents {
   if (error instanceof UnusableBackup || segments.length === 0)
     return { ...contents, backups: contents.backups.filter((one) => one !== backup) };
-  const unusable = new Set(segments);
+  const named = segments.filter((segment) => error.message.includes(pathOf(segment)));
+  const unusable = new Set(named.length > 0 ? named : segments);
   return { ...contents, segments: contents.segments.filter((one) => !unusable.has(one)) };
 }
 

@@ -43,7 +43,7 @@ export interface Remark {
 export interface UndeletePlan {
   /** Why nothing may be written now. */
   readonly rejection: string | undefined;
-  /** The keys to create, in order. Their indexes are the `stages` of `undelete-rules.ts`. */
+  /** The keys to create, in order. Their indexes are the `stages` of `values/kubernetes/undelete-rules.ts`. */
   readonly stages: readonly (readonly string[])[];
   readonly existing: number;
   /** Objects that controllers recreate, that have expired, or whose own deletion had begun earlier. */

@@ -1,0 +1,126 @@
+import { expect, test } from "bun:test";
+import { definitionKey, TestStore } from "./test-support";
+
+const namespace = "/registry/namespaces/shop";
+const [deployment, replicaSet, pod] = ["deployments", "replicasets", "pods"].map(
+  (one) => `/registry/${one}/shop/web`,
+) as [string, string, string];
+
+function withShop(): TestStore {
+  const store = new TestStore();
+  store.putObject(namespace);
+  store.putObject(deployment);
+  store.putObject(replicaSet, { owner: deployment });
+  store.putObject(pod, { owner: replicaSet });
+  return store;
+}
+
+function withKeys(keys: readonly string[]): TestStore {
+  const store = new TestStore();
+  for (const key of keys) store.put(key);
+  store.nowMs += 60_000;
+  return store;
+}
+
+test("keys that are deleted one by one are one deletion, and routine deletions do not displace it", async () => {
+  const keys = Array.from({ length: 40 }, (_, at) => `app/orders/${at}`);
+  const store = withKeys(keys);
+  for (const key of keys) {
+    store.remove(key);
+    store.nowMs += 2_000;
+  }
+  for (let id = 1n; id < 30n; id++) {
+    store.apply({ operation: { case: "leaseGrant", value: { ID: id, TTL: 60n } } });
+    for (const key of ["app/lock", "app/session/a", "app/session/b"]) store.put(key, "", id);
+    store.remove("app/lock");
+    if (id % 2n === 0n) store.apply({ operation: { case: "leaseRevoke", value: { id } } });
+    store.putObject(pod, { owner: replicaSet });
+    store.putObject("/registry/events/shop/web.1");
+    store.putObject("/registry/jobs/shop/nightly", { owner: "/registry/cronjobs/shop/nightly" });
+    for (const key of [pod, "/registry/events/shop/web.1", "/registry/jobs/shop/nightly"]) store.remove(key);
+  }
+  expect(await store.list()).toEqual([["keelson undelete --prefix app/orders/", 40]]);
+});
+
+test("a pause, another writer, a range delete and a newer key each separate two deletions", async () => {
+  const separators: Record<string, (store: TestStore) => void> = {
+    none() {},
+    pause: (store) => void (store.nowMs += 7_000),
+    writer: (store) => void (store.client = "10.0.0.9"),
+    newerKey(store) {
+      store.apply({ operation: { case: "put", value: { key: Buffer.from("a/4") } } });
+    },
+    rangeDelete: (store) => store.remove("a/2", "a/4"),
+  };
+  const restored: Record<string, string[]> = {};
+  for (const [name, separate] of Object.entries(separators)) {
+    const store = withKeys(["a/1", "a/2", "a/3"]);
+    store.remove("a/1");
+    separate(store);
+    for (const key of ["a/2", "a/3", "a/4"]) store.remove(key);
+    restored[name] = (await store.plan({ kind: "prefix", name: "a/" }))!.order;
+    expect((await store.list())[0]).toEqual(["keelson undelete --prefix a/", restored[name].length]);
+  }
+  expect(restored).toEqual({
+    none: ["a/1", "a/2", "a/3"],
+    pause: ["a/2", "a/3"],
+    writer: ["a/2", "a/3"],
+    newerKey: ["a/2", "a/3", "a/4"],
+    rangeDelete: ["a/2", "a/3"],
+  });
+});
+
+test("a namespace is one row, even while it is being deleted, and an earlier deletion of it names its revision", async () => {
+  const store = withShop();
+  const before = store.state.revision;
+  store.putObject(namespace, { isTerminating: true });
+  for (const key of [pod, replicaSet, deployment, namespace]) store.remove(key);
+  store.putObject(namespace, { uid: "second" });
+  store.putObject(deployment, { uid: "another" });
+  store.putObject(namespace, { uid: "second", isTerminating: true });
+  store.remove(deployment);
+  expect(await store.list()).toEqual([
+    ["keelson undelete --namespace shop --prefix /registry/", 2],
+    [`keelson undelete --namespace shop --prefix /registry/ --to-revision ${before}`, 3],
+  ]);
+});
+
+test("dependents are counted with their owner, and resources with their definition", async () => {
+  const store = withShop();
+  const [database, secret] = ["/registry/example.com/databases/shop/main", "/registry/secrets/shop/main"];
+  store.putObject(definitionKey);
+  store.putObject(database);
+  store.putObject(secret, { owner: database });
+  for (const key of [deployment, replicaSet, pod]) store.remove(key);
+  store.putObject(definitionKey, { isTerminating: true });
+  for (const key of [database, definitionKey, secret]) store.remove(key);
+  expect(await store.list()).toEqual([
+    [`keelson undelete ${definitionKey}`, 3],
+    [`keelson undelete ${deployment}`, 2],
+  ]);
+});
+
+test("many objects of one kind share a row, and a pod without an owner is the first to be omitted", async () => {
+  const store = withShop();
+  const maps = ["a", "b", "c"].map((name) => `/registry/configmaps/shop/${name}`);
+  const [secret, barePod] = ["/registry/secrets/shop/token", "/registry/pods/shop/debug"];
+  for (const key of [...maps, secret, barePod]) store.putObject(key);
+  for (const key of [...maps, secret, barePod]) store.remove(key);
+  const rows: [string, number][] = [
+    [`keelson undelete ${barePod}`, 1],
+    [`keelson undelete ${secret}`, 1],
+    ["keelson undelete --prefix /registry/configmaps/shop/", 3],
+  ];
+  expect([await store.list(), await store.list(2)]).toEqual([rows, rows.slice(1)]);
+});
+
+test("an encrypted namespace needs a time, and keys are quoted for the shell", async () => {
+  const store = withKeys(["-x y"]);
+  const keys = ["/registry/secrets/shop/token", namespace];
+  for (const key of keys.toReversed()) store.put(key, "k8s:enc:aescbc:v1:key:");
+  for (const key of [...keys, "-x y"]) store.remove(key);
+  expect(await store.list()).toEqual([
+    ["keelson undelete -- '-x y'", 1],
+    ["keelson undelete --namespace shop --prefix /registry/ --to-time TIME", 2],
+  ]);
+});

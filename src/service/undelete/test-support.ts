@@ -1,0 +1,188 @@
+/** Kubernetes objects as JSON, and a store in which tests delete and undelete them without a member or Workers. */
+import { join } from "node:path";
+import { scratchDir } from "../../../test/tools/server";
+import { buildDatabase } from "../../backup/replay";
+import { planRestore } from "../../backup/restore-plan";
+import { TestCluster } from "../../backup/test-support";
+import { StateMachine } from "../../state/state-machine";
+import { bytes } from "../../state/test-support";
+import { openStateDatabase } from "../../storage/sqlite";
+import { Tally } from "../kv/batches";
+import { searchBackups } from "./backup-search";
+import { listDeletions, listedCommandOf } from "./deletion-list";
+import { type Evidence, findLatest } from "./evidence";
+import { versionsOf } from "./key-source";
+import { presentOf } from "./local-store";
+import { type Item, itemOf, planUndelete } from "./plan";
+import { type HistoryHost, RetainedHistory } from "./retained-history";
+import { select } from "./selection";
+import type { Target } from "./target";
+import { writePlan } from "./write";
+
+const types = {
+  namespaces: ["v1", "Namespace"],
+  configmaps: ["v1", "ConfigMap"],
+  secrets: ["v1", "Secret"],
+  pods: ["v1", "Pod"],
+  events: ["v1", "Event"],
+  persistentvolumes: ["v1", "PersistentVolume"],
+  persistentvolumeclaims: ["v1", "PersistentVolumeClaim"],
+  "services/specs": ["v1", "Service"],
+  "services/endpoints": ["v1", "Endpoints"],
+  deployments: ["apps/v1", "Deployment"],
+  replicasets: ["apps/v1", "ReplicaSet"],
+  jobs: ["batch/v1", "Job"],
+  clusterroles: ["rbac.authorization.k8s.io/v1", "ClusterRole"],
+  "apiextensions.k8s.io/customresourcedefinitions": ["apiextensions.k8s.io/v1", "CustomResourceDefinition"],
+  "example.com/databases": ["example.com/v1", "Database"],
+} as const;
+
+export const definitionKey = "/registry/apiextensions.k8s.io/customresourcedefinitions/databases.example.com";
+
+export interface ObjectFields {
+  /** By default, the key. */
+  readonly uid?: string;
+  /** The key of the controller. Its UID is that key too, unless `ownerUid` is set. */
+  readonly owner?: string | undefined;
+  readonly ownerUid?: string | undefined;
+  readonly isTerminating?: boolean;
+  readonly spec?: object;
+  readonly status?: object;
+}
+
+/** The object that belongs under `key`, whose prefix must have one segment. */
+export function objectJson(key: string, fields: ObjectFields = {}): string {
+  const { uid = key, owner, ownerUid = owner, isTerminating, spec, status } = fields;
+  const path = key.slice(key.indexOf("/", 1) + 1);
+  const [resource, [apiVersion, kind]] = Object.entries(types).find(([one]) => path.startsWith(`${one}/`))!;
+  const [name, namespace] = path
+    .slice(resource.length + 1)
+    .split("/")
+    .toReversed();
+  const metadata = {
+    name,
+    namespace,
+    uid,
+    deletionTimestamp: isTerminating === true ? "2030-01-01T00:00:00Z" : undefined,
+    ownerReferences: owner && [{ name: owner.split("/").at(-1), uid: ownerUid, controller: true }],
+  };
+  return JSON.stringify({ apiVersion, kind, metadata, spec, status });
+}
+
+const hostOf = (state: StateMachine): HistoryHost =>
+  ({ state, health: { consistency: { requireReadable() {} } } }) as unknown as HistoryHost;
+const historyOf = (state: StateMachine): RetainedHistory =>
+  new RetainedHistory(hostOf(state), { canceled: false });
+
+export class TestStore extends TestCluster {
+  /** The address of the client that writes. */
+  client = "10.0.0.1";
+  readonly #folder = scratchDir("undelete");
+  #databases = 0;
+
+  override put(key: string, value = "1", lease = 0n): void {
+    const operation = { case: "put", value: { key: bytes(key), value: bytes(value), lease } } as const;
+    this.apply({ operation, clientAddress: this.client });
+  }
+
+  putObject(key: string, fields?: ObjectFields): void {
+    this.put(key, objectJson(key, fields));
+  }
+
+  remove(key: string, rangeEnd = ""): void {
+    const operation = { case: "deleteRange", value: { key: bytes(key), rangeEnd: bytes(rangeEnd) } } as const;
+    this.apply({ operation, clientAddress: this.client });
+  }
+
+  compact(revision = this.state.revision): void {
+    this.apply({ operation: { case: "compaction", value: { revision: BigInt(revision) } } });
+    while (this.state.compactionPending) this.state.compactionStep(1_000);
+  }
+
+  /** The rows of the list, as their commands and counts. */
+  async list(rowsMax = 20): Promise<[string | undefined, number][]> {
+    using history = historyOf(this.state);
+    const { scan } = await history.scan({ kind: "prefix", name: "" }, true);
+    const { rows } = await listDeletions([...scan.newestFirst()], rowsMax, history.pace);
+    return rows.map((row) => [listedCommandOf(row), row.keys]);
+  }
+
+  readonly #hasSurvived = (key: string, revision: number): boolean => {
+    const entry = this.state.store.index.find(key);
+    return entry?.live === true && entry.create <= revision;
+  };
+
+  find(target: Target) {
+    return findLatest(target, this.#evidence(target), this.#hasSurvived);
+  }
+
+  async *#evidence(target: Target): AsyncGenerator<Evidence> {
+    using history = historyOf(this.state);
+    const { scan, start } = await history.scan(target);
+    for (const removal of scan.newestFirst()) yield { kind: "removal", removal };
+    yield { kind: "searched", ...start };
+    const order = {
+      target,
+      series: [],
+      until: start.revision,
+      untilMs: start.timeMs,
+      sinceMs: 0,
+      path: this.#newPath(),
+    };
+    for await (const result of searchBackups(this.store, order, () => {}))
+      if (result.kind === "warning") this.warnings.push(result.text);
+      else yield result;
+  }
+
+  #newPath(): string {
+    return join(this.#folder, String(this.#databases++));
+  }
+
+  async #stateWith(revision: number): Promise<StateMachine> {
+    if (revision >= this.state.compactedRevision) return this.state;
+    const path = this.#newPath();
+    await buildDatabase(
+      this.store,
+      planRestore("/memory", await this.contents(), { revision }),
+      path,
+      () => {},
+    );
+    return StateMachine.open(openStateDatabase(path));
+  }
+
+  /** Plans the undelete of the target's latest deletion. Undefined if there is none. */
+  async plan(target: Target, isRecent = false) {
+    const finding = await this.find(target);
+    if (finding.kind === "none") return undefined;
+    const revision = finding.kind === "gap" ? finding.gap.revision : finding.first.revision - 1;
+    const state = await this.#stateWith(revision);
+    using _ = state === this.state ? undefined : state.database;
+    using before = historyOf(state);
+    using now = historyOf(this.state);
+    const source = before.at(revision);
+    const hasSurvived = (key: string) => this.#hasSurvived(key, revision);
+    const { keys, context } = await select(
+      { source, hasSurvived, listsSurvivors: false, pace: before.pace },
+      target,
+      "",
+    );
+    const versions = await Array.fromAsync(versionsOf(source, [...keys, ...context]));
+    const items: Item[] = await Promise.all(versions.map((one) => itemOf(one, context.includes(one.key))));
+    const plan = await planUndelete(items, presentOf(hostOf(this.state), now), isRecent);
+    const read = (some: readonly string[]) => some.map((key) => versions.find((one) => one.key === key)!);
+    /** Stops after `stagesMax` stages, as an interrupted run does. */
+    const write = async (stagesMax = Infinity): Promise<void> => {
+      for (const stage of plan.stages.slice(0, stagesMax))
+        await writePlan(
+          { ...plan, stages: [stage] },
+          {
+            read,
+            commit: async (value) => (this.apply({ operation: { case: "txn", value } }), true),
+            progress() {},
+          },
+          new Tally(),
+        );
+    };
+    return { ...plan, finding, revision, order: plan.stages.flat(), write };
+  }
+}
