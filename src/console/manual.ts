@@ -184,9 +184,9 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
     {
       name: "restore",
       text: markdown(restoreText),
-      summary: "Restore to a point in time, or recover from the loss of members.",
+      summary: "Undo a deletion, restore to a point in time, or recover from the loss of members.",
       keywords:
-        "point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, quorum loss, snapshot restore, undo",
+        "point-in-time, point-in-time restore, point-in-time recovery, PITR, disaster recovery, quorum loss, snapshot restore, undo, undelete, deleted namespace",
     },
     {
       name: "safeguards",

@@ -31,6 +31,7 @@ import { reclaimSpace } from "./space";
 import * as stalls from "./stalls";
 import * as standbys from "./standbys";
 import * as staticMode from "./static-mode";
+import { undeleteKeys } from "./undelete";
 import * as upgrades from "./upgrades";
 import * as volumes from "./volumes";
 
@@ -143,6 +144,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "hold-and-release-level": upgrades.holdAndReleaseLevel,
   "hold-level-too-late": upgrades.holdLevelTooLate,
   "roll-back-in-power-cut": volumes.rollBackInPowerCut,
+  "undelete-keys": undeleteKeys,
 };
 
 export const actionNames = Object.keys(actions);

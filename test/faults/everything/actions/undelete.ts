@@ -1,0 +1,48 @@
+/** A deleted prefix returns from the retained history, and then from the encrypted backups. */
+import type { PreviewJson } from "../../../../src/rest/operations/restore";
+import { change, type Form, viaCommand, viaRest } from "../change";
+import { checkKeys } from "../checks/effects";
+import { clearScratch, newPrefix, numberedKeys, writeKeys } from "../scratch";
+import type { Action, World } from "../world";
+import { compactHistory } from "./space";
+
+function undelete(world: World, prefix: string): Promise<void> {
+  const identity = world.schedule.keys![0]!;
+  const viaPreview: Form = async ({ operator, plainData }, at) => {
+    const headers = { "keelson-identity": identity.text.match(/AGE-SECRET-KEY-\w+/)![0] };
+    const { id, job } = await operator.call<PreviewJson>("POST", "/deletion-previews", {
+      at,
+      headers,
+      body: { prefix },
+    });
+    try {
+      await operator.finish(job, at);
+      await plainData.checkMember(at);
+      await operator.runJob(`/previews/${id}/undelete`, { at, body: {} });
+    } finally {
+      await operator.call("DELETE", `/previews/${id}`, { at }).catch(() => {});
+    }
+  };
+  const command = viaCommand(["undelete", `--prefix=${prefix}`, `--identity=${identity.file}`, "--yes"]);
+  return change(world, "undelete keys", [viaPreview, command]);
+}
+
+export const undeleteKeys: Action = {
+  async run(world) {
+    const prefix = newPrefix();
+    const keys = numberedKeys("deleted", 0, 100);
+    await world.schedule.archived();
+    await writeKeys(world, prefix, { ...keys, earlier: "stays deleted" });
+    await writeKeys(world, prefix, {}, ["earlier"]);
+    for (const isCompacted of [false, true]) {
+      await change(world, "delete a prefix", [viaRest("DELETE", `/keys?prefix=${prefix}`)]);
+      await writeKeys(world, prefix, { k0: "written later" });
+      if (isCompacted) await compactHistory(world);
+      // The clients compact too, so the first undelete may also need the archive.
+      await world.schedule.archived();
+      await undelete(world, prefix);
+      await checkKeys(world, "an undelete", prefix, { ...keys, k0: "written later" });
+    }
+    await clearScratch(world);
+  },
+};
