@@ -157,7 +157,8 @@ export const undeleteOperations: readonly Operation[] = [
     answers: { 200: jsonAnswer("The deletions.", ListShape) },
     problems: ["bad-parameter"],
     examples: [{ summary: "Recent deletions", target: "/deletions" }],
-    async handle(request, { undeletes }) {
+    async handle(request, { history, undeletes }) {
+      await history.catchUp(request.call());
       const { rows, total, start } = await undeletes.list(request.query.limit ?? 20, request.call());
       return json(200, {
         deletions: rows.map((row) => ({

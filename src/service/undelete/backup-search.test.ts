@@ -53,3 +53,18 @@ test("a window spans several backups only if their log is cheaper than an import
   };
   expect([startOf(1, 0), startOf(1e9, 0), startOf(1e9, store.nowMs - 1.5 * hourMs)]).toEqual([0, 3, 1]);
 });
+
+test("if the start of a deletion may be in backups that cannot be read, the error offers the retained part", async () => {
+  const store = new TestStore();
+  const runner = store.elect({ logInterval: "1s" });
+  for (const key of ["a/1", "a/2"]) store.put(key);
+  await runner.tick();
+  store.remove("a/1");
+  store.compact();
+  store.remove("a/2");
+  await runner.archive(false);
+  const prefix = { kind: "prefix", name: "a/" } as const;
+  expect((await store.plan(prefix))!.order).toEqual(["a/1", "a/2"]);
+  store.step = () => Promise.reject(new Error("connection refused"));
+  await expect(store.find(prefix)).rejects.toThrow(/connection refused; .* --to-revision 4$/);
+});

@@ -1,4 +1,5 @@
 /** Finds the latest deletion of a target in what the retained history and the backups show, newest first. */
+import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { RestorePoint } from "../../backup/restore-plan";
 import { type Instant, Period } from "./periods";
@@ -43,19 +44,31 @@ export async function findLatest(
     series,
     mayBeEarlier,
   });
-  for await (const one of evidence) {
-    if (one.kind === "searched") {
-      if (period?.mayHaveBegunAt(one) === false) return found(false);
-    } else if (one.kind === "gap") {
-      const hasLoss = one.keys.some((key) => !hasSurvived(key, one.gap.revision));
-      if (period === undefined && hasLoss) return { kind: "gap", gap: one.gap };
-      if (period !== undefined) return found(true);
-    } else {
-      if (period === undefined) period = new Period(one.removal);
-      else if (!period.offer(one.removal)) return found(false);
-      if (period.first === one.removal) series = one.series;
-      if (target.kind !== "prefix") return found(false);
+  try {
+    for await (const one of evidence) {
+      if (one.kind === "searched") {
+        if (period?.mayHaveBegunAt(one) === false) return found(false);
+      } else if (one.kind === "gap") {
+        const hasLoss = one.keys.some((key) => !hasSurvived(key, one.gap.revision));
+        if (period === undefined && hasLoss) return { kind: "gap", gap: one.gap };
+        if (period !== undefined) return found(true);
+      } else {
+        if (period === undefined) period = new Period(one.removal);
+        else if (!period.offer(one.removal)) return found(false);
+        if (period.first === one.removal) series = one.series;
+        if (target.kind !== "prefix") return found(false);
+      }
     }
+  } catch (error) {
+    throw period === undefined ? error : unknownStartError(period, error);
   }
   return period === undefined ? { kind: "none" } : found(true);
+}
+
+function unknownStartError({ first }: Period, cause: unknown): Error {
+  return new Error(
+    `the deletion may have begun before revision ${first.revision}, but the search has failed: ` +
+      `${messageOf(cause)}; to undo only what was deleted from that revision on, pass --to-revision ${first.revision - 1}`,
+    { cause },
+  );
 }

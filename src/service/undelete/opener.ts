@@ -55,6 +55,8 @@ const instantText = ({ revision, timeMs }: Instant): string =>
 export class Opener {
   readonly #history: RetainedHistory;
   readonly #usesHistory: boolean;
+  /** The time back to which the backups are searched. */
+  readonly #earliestMs: number;
   readonly #warnings: string[] = [];
   /** What has been searched, for the message that nothing was found. */
   readonly #searched: { history?: Instant; destination?: string; backups?: Instant } = {};
@@ -65,6 +67,7 @@ export class Opener {
     private readonly load: DeletionLoad,
   ) {
     this.#history = new RetainedHistory(parts.member, load.job);
+    this.#earliestMs = parts.member.logTimeMs() - wanted.sinceMs;
     this.#usesHistory = (wanted.destination ?? wanted.series) === undefined;
   }
 
@@ -117,7 +120,7 @@ export class Opener {
 
   async *#archivedEvidence(given: string, start: Instant): AsyncGenerator<Evidence> {
     const { member, backups } = this.parts;
-    const { target, sinceMs, identities, series } = this.wanted;
+    const { target, identities, series } = this.wanted;
     // The search may take minutes, and must not hold up compaction.
     this.#history[Symbol.dispose]();
     const { access, ownSeries } = await backups.prepareSearch(given, identities);
@@ -128,7 +131,7 @@ export class Opener {
       series: series === undefined ? ownSeries : [series],
       until: start.revision,
       untilMs: start.timeMs,
-      sinceMs: member.logTimeMs() - sinceMs,
+      sinceMs: this.#earliestMs,
       path: this.load.file,
     };
     const thread = new JobThread<SearchJob>(new Worker(new URL("./search-worker.ts", import.meta.url)));
@@ -153,12 +156,13 @@ export class Opener {
           : `the retained history, back to ${instantText(history)}`),
       backups && `the backups in ${destination!}, back to ${instantText(backups)}`,
     ].filter((place) => place !== undefined);
+    const hasReachedSince = ((backups ?? history)?.timeMs ?? Infinity) <= this.#earliestMs;
     const hints = [
       history?.revision !== 1 && destination === undefined && "no backups are scheduled",
       destination !== undefined &&
-        backups === undefined &&
-        `${destination} has no earlier backups within the period searched`,
-      destination !== undefined && "to search further back, increase --since",
+        (hasReachedSince
+          ? "to search further back, increase --since"
+          : `${destination} has no earlier backup`),
       target.kind === "prefix" && "routine deletions, such as expired leases and pods, are ignored",
       ...this.#warnings,
     ].filter((hint) => hint !== false);
