@@ -77,7 +77,6 @@ ${lines.join("\n")}
 
 Common tasks:
 ${examples.join("\n")}
-
 More help: keelson help commands, keelson help <command>, keelson help server
 `;
 }

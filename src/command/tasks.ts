@@ -25,8 +25,13 @@ export const tasks: readonly Task[] = [
     alternatives: { "keelson certs": "without a cluster secret" },
   },
   {
-    goal: "undo a mistake",
-    command: 'keelson restore --to-time "5 min ago"',
+    goal: "undo a deletion",
+    command: "keelson undelete",
+    alternatives: {},
+  },
+  {
+    goal: "undo changes",
+    command: 'keelson restore --to "5 min ago" --prefix app/',
     alternatives: {
       "keelson ctl restore": "with etcd, or without the root role",
       "keelson moment restore": "to restore a moment by its name",

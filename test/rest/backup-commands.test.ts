@@ -140,6 +140,7 @@ test("every preview says what happens to newer keys, and which flag changes that
     [`ctl restore --rev ${revision} n/a`, only("key n/a") + kept],
     [`ctl restore --rev ${revision}.. n/a`, only("key n/a") + kept],
     [`ctl restore --rev ${revision}.. n/added`, only("key n/added") + deleted],
+    [`ctl restore --rev ${revision}..${Number(revision) + 1} --prefix n/`, only("prefix n/") + kept],
     [`ctl restore --rev ${revision} --prefix n/`, `${only("prefix n/")}${deleted}\nTo keep newer keys`],
   ] as const)
     expect(await ok(`${line} --dry-run`)).toContain(text);

@@ -25,8 +25,13 @@ describe.each(["keelson", "etcd"])("on %s", (kind) => {
     await run(
       String.raw`q put p/a $'x\ny'; q put p/b $'\xff'; q del p/a; q put p/a $'x\nz'; q put p/c ''; q del p/b`,
     );
-    expect(await run("k history p/a | cut -d, -f1,2,5; k history p/b | cut -d, -f5; k history nothing")).toBe(
-      '5, PUT, "x\\nz"\n4, DELETE, \n2, PUT, "x\\ny"\n \n "\\xff"\n',
+    expect(
+      await run(
+        "k history p/a | cut -d, -f1,2,5; k history p/b | cut -d, -f5; k history nothing 2>/dev/null",
+      ),
+    ).toBe('5, PUT, "x\\nz"\n4, DELETE, \n2, PUT, "x\\ny"\n \n "\\xff"\n');
+    expect(await run("k history p/")).toMatch(
+      /^No versions of "p\/" .*compacted\.\n.*prefix.*keelson undelete\.\n$/,
     );
     const { versions } = JSON.parse(await run("k history p/a --limit 1 -w json"));
     expect(versions).toMatchObject([{ revision: 5, value: btoa("x\nz") }]);

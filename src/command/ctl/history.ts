@@ -6,7 +6,7 @@ import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
 import { isKubernetes } from "../../values/kubernetes/object";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
-import { isTerminal, paint, printLines } from "../framework/output";
+import { complain, isTerminal, paint, printLines } from "../framework/output";
 import { safe } from "../inspect/screen";
 import { bytesIn } from "../json-bytes";
 import { yamlOf } from "./kubernetes";
@@ -123,6 +123,14 @@ async function printObjects(session: Session, versions: readonly Version[]): Pro
   }
 }
 
+function noVersionsHint(key: Buffer, { until }: Bounds): string {
+  return (
+    `No versions of ${quote(key)} found${until === undefined ? "" : ` up to revision ${until}`}: ` +
+    "the key did not exist, or its history has been compacted.\n" +
+    "history takes one key; for a prefix, use keelson ctl diff --prefix. To find deleted keys, use keelson undelete."
+  );
+}
+
 export async function history(session: Session): Promise<void> {
   const key = bytesOf(session.exactly(1, "history requires exactly one key")[0]);
   const revision = session.line.number("rev");
@@ -136,6 +144,7 @@ export async function history(session: Session): Promise<void> {
   const versions = await askRest(await restClientOf(session), key, bounds).catch(() =>
     replay(session, key, bounds),
   );
+  if (versions.length === 0) complain(noVersionsHint(key, bounds));
   const isForPerson = decodesObjects(session) && session.line.given("write-out") === undefined;
   if (isForPerson && versions.some(({ value }) => value !== undefined && isKubernetes(value)))
     return printObjects(session, versions);

@@ -50,6 +50,17 @@ export async function undoOnMember(
   return written === "1" ? BigInt(revision) : undefined;
 }
 
+/** `deletes` says whether the undo deletes a key. */
+function newerKeysNotes(session: Session, { isPrefix, name }: Scope, to: bigint, deletes: boolean): string[] {
+  const hasEnd = /\.\../.test(session.line.text("rev"));
+  // Without an end, the run after a dry run also deletes the keys that are created under the prefix until then.
+  const areKept = !deletes && (hasEnd || !isPrefix);
+  const notes = newerKeysLines({ kind: isPrefix ? "prefix" : "key", name: bytesOf(name) }, areKept);
+  if (hasEnd && (deletes || isPrefix)) notes.push(`Keys written after revision ${to} are excluded.`);
+  if (!areKept) notes.push("To keep newer keys, use keelson restore with --keep-added.");
+  return notes;
+}
+
 export async function undo(session: Session, scope: Scope): Promise<void> {
   const points = await pointsOf(session, scope);
   const [from, to] = [points[0].revision, points[1].revision];
@@ -81,14 +92,7 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
     complain(`Skipping ${plural(tally.expired, "key")} whose lease has expired or is inaccessible`);
   const deletes = writes.some(({ value }) => value === undefined);
   if (scope.isPrefix && deletes) await checkProtection(session, rangeOf(scope), writes);
-  const areKept = !scope.isPrefix && !deletes;
-  const notes = newerKeysLines(
-    { kind: scope.isPrefix ? "prefix" : "key", name: bytesOf(scope.name) },
-    areKept,
-  );
-  const hasEnd = /\.\../.test(session.line.text("rev"));
-  if (!areKept && hasEnd) notes.push(`Keys written after revision ${to} are excluded.`);
-  if (!areKept) notes.push("To keep newer keys, use keelson restore with --keep-added.");
+  const notes = newerKeysNotes(session, scope, to, deletes);
   if (session.line.isOn("dry-run"))
     return showDryRun(session, writes, { skipped: tally.modified + tally.expired }, notes);
   if (scope.isPrefix && writes.length > 0)

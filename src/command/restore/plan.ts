@@ -34,6 +34,11 @@ export interface Plan {
   readonly forecast?: ForecastJson;
 }
 
+const undeleteHint = [
+  "No deleted key is recreated: keys that were deleted at or before the restore point stay deleted.",
+  "To undo such a deletion, use keelson undelete.",
+];
+
 const noKeys: Counts = { same: 0, changed: 0, deleted: 0, added: 0 };
 
 export async function compare(
@@ -138,6 +143,8 @@ export function planLines(plan: Plan): string[] {
     ...addedKeyLines(plan),
     ...effectLines(plan),
     ...(isUnlimited ? ["", "This applies to all keys. To restore only some, pass --prefix."] : []),
+    // The time of a deletion is already too late: the keys are gone at that point.
+    ...(plan.point !== undefined && counts.deleted === 0 ? ["", ...undeleteHint] : []),
   ];
 }
 

@@ -62,10 +62,10 @@ export const restoreCommand = command({
     "history if possible, in which case no backup is required; otherwise it is read from the archived " +
     "log. When you restore from retained history, or restore a prefix or key, only the keys that " +
     "differ are written. All other restores replace the whole store atomically, and can be undone " +
-    "until you discard the previous state. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
+    "until you discard the previous state. To undo a deletion, use keelson undelete. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: [
-    '% --to-time "5 min ago"',
+    '% --to-time "5 min ago" --prefix app/',
     "% --to before-deploy --prefix /config/ --dry-run",
     "% --latest --from s3://backups/prod --identity key.txt",
     "% --file snapshot.db --yes",
