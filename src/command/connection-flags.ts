@@ -79,6 +79,7 @@ export async function readConnection(
   flags: ConnectionFlags,
   environment: Environment,
   warn: (line: string) => void,
+  passwordPrompt = "Password: ",
 ): Promise<ClientOptions> {
   const setting = (name: string, given: string | boolean | undefined): Setting | undefined =>
     given === undefined ? variableOf(name, environment) : { text: String(given), shownAs: `--${name}` };
@@ -97,7 +98,11 @@ export async function readConnection(
   const dialTimeoutMs = timeout && parseDurationMs(timeout.text);
   if (timeout !== undefined && dialTimeoutMs === undefined)
     throw new BadUsage(`${timeout.shownAs}: "${timeout.text}" is not ${durationHint}`);
-  const login = await readLogin(setting("user", flags.user)?.text, setting("password", flags.password)?.text);
+  const login = await readLogin(
+    setting("user", flags.user)?.text,
+    setting("password", flags.password)?.text,
+    passwordPrompt,
+  );
   const token = flags.tokenFile ? await readToken(flags.tokenFile) : undefined;
   return { endpoints, tls, dialTimeoutMs, login, token };
 }
@@ -111,12 +116,16 @@ async function readToken(path: string): Promise<() => string> {
   }
 }
 
-async function readLogin(user: string | undefined, password: string | undefined): Promise<Login | undefined> {
+async function readLogin(
+  user: string | undefined,
+  password: string | undefined,
+  prompt: string,
+): Promise<Login | undefined> {
   if (!user) return undefined;
   if (password) return { name: user, password };
   const colon = user.indexOf(":");
   if (colon >= 0) return { name: user.slice(0, colon), password: user.slice(colon + 1) };
-  return { name: user, password: await (await import("./framework/input")).askPassword("Password: ") };
+  return { name: user, password: await (await import("./framework/input")).askPassword(prompt) };
 }
 
 /** The header Authorization for the REST API. A token takes precedence over a login. */

@@ -44,10 +44,11 @@ export async function followJob<Result>(
   options: JobOptions,
 ): Promise<Result> {
   const { what, ifIncomplete, checkWith } = options;
+  const advice = checkWith === undefined ? "" : `; check with ${checkWith}`;
   const interrupt: Interrupt = { exitCode: undefined };
   const onSignal = (signal: NodeJS.Signals): void => {
     if (interrupt.exitCode !== undefined) {
-      complain(`Stopped waiting; ${what} may still be running.`);
+      complain(`Stopped waiting; ${what} may still be running${advice}.`);
       process.exit(interrupt.exitCode);
     }
     interrupt.exitCode = 128 + constants.signals[signal];
@@ -56,7 +57,6 @@ export async function followJob<Result>(
   try {
     const job = await withProgress((report) => poll(client, id, interrupt, report), options.progress);
     if (typeof job === "string") {
-      const advice = checkWith === undefined ? "" : `; check with ${checkWith}`;
       throw new Failure(1, safe(`the outcome of ${what} is unknown: ${client.endpoint}: ${job}${advice}`));
     }
     if (job.state === "done") return job.result as Result;

@@ -29,7 +29,7 @@ export interface RestRequest extends RequestExtras {
   /** The first release that has the operation, if it is later than 0.3.0. */
   readonly since?: string;
   /** Sends the request only to this member, which has the job or preview. */
-  readonly client?: RestClient;
+  readonly client?: RestClient | undefined;
 }
 
 export interface ServedResponse<Body> extends RestResponse<Body> {

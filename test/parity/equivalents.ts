@@ -299,7 +299,7 @@ export const commandsOfOperations: Readonly<Record<string, readonly string[] | E
     "undelete KEY --to-revision 7 --from /backups",
   ],
   undelete: ["undelete --prefix app/ --yes"],
-  listDeletedKeys: ["undelete --namespace shop"],
+  listDeletedKeys: ["undelete --namespace shop --into https://etcd:2379"],
 
   getAuth: ["ctl auth status"],
   enableAuth: ["ctl auth enable"],

@@ -1,40 +1,49 @@
 /** The cluster in which `keelson undelete` creates the keys. */
-import type { UndeletePlanJson } from "../../rest/operations/undelete";
-import type { UndeleteResult } from "../../service/undelete/report";
+import type { RestClient } from "../../client/rest-client";
+import type { PreviewJson } from "../../rest/operations/restore";
+import type { DeletionJson } from "../../rest/operations/undelete";
+import type { PlanReport, UndeleteResult } from "../../service/undelete/report";
 import { destinationTimeoutMs } from "../backup/common";
 import { sendRequest } from "../rest-request";
 import type { OpenPreview } from "../restore/open-preview";
 
+export interface Plan extends PlanReport {
+  readonly deletion: DeletionJson;
+}
+
 export interface Destination {
+  /** Absent for the cluster that has the preview. */
+  readonly url?: string;
+  /** The member that must open the preview. By default, any member does. */
+  readonly member?: RestClient;
+  /** What the user must know before the search. */
+  readonly warnings: readonly string[];
   /** Predicts what {@link write} does now. `keysMax` limits the list of keys to create. */
-  plan(keysMax: number): Promise<UndeletePlanJson>;
+  plan(open: OpenPreview, preview: PreviewJson, keysMax: number): Promise<Plan>;
   /** Plans again, and creates the missing keys. `advice` tells the user how to finish an incomplete run. */
-  write(advice: string): Promise<UndeleteResult>;
+  write(open: OpenPreview, advice: string): Promise<UndeleteResult>;
 }
 
 /** The cluster that has the preview. Its member plans and writes. */
-export function ownCluster(open: OpenPreview): Destination {
-  return {
-    async plan(limit) {
-      const { body } = await sendRequest<UndeletePlanJson>(open.remote, {
-        method: "POST",
-        path: `${open.path}/undelete`,
-        body: { dryRun: true, limit },
-        isReadOnly: true,
-        client: open.client,
-        timeoutMinMs: destinationTimeoutMs,
-      });
-      return body!;
-    },
-    write: (advice) =>
-      open.run(
-        "undelete",
-        {},
-        {
-          what: "the undelete",
-          ifIncomplete: `some keys may have been created; ${advice}`,
-          checkWith: `--dry-run, or ${advice}`,
-        },
-      ),
-  };
-}
+export const ownCluster: Destination = {
+  warnings: [],
+  async plan({ remote, path, client }, _preview, limit) {
+    const { body } = await sendRequest<Plan>(remote, {
+      method: "POST",
+      path: `${path}/undelete`,
+      body: { dryRun: true, limit },
+      isReadOnly: true,
+      client,
+      timeoutMinMs: destinationTimeoutMs,
+    });
+    return body!;
+  },
+  write(open, advice) {
+    const options = {
+      what: "the undelete",
+      ifIncomplete: `some keys may have been created; ${advice}`,
+      checkWith: `--dry-run, or ${advice}`,
+    };
+    return open.run("undelete", {}, options);
+  },
+};

@@ -1,12 +1,13 @@
 /** The flags of `keelson undelete`. */
-import type { CallWith } from "../framework/command-line";
 import { seriesFlag } from "../backup/common";
+import type { CallWith } from "../framework/command-line";
 import { confirmFlags } from "../framework/confirm";
 import { flag, inGroup, matching, nonEmpty, positiveDuration, textAs, wholeNumber } from "../framework/flag";
 import { reportFlags } from "../framework/report";
 import { clusterFlags } from "../inspect/remote";
 import { revisionType, timeType } from "../restore/source";
 import { identityFlags } from "../snapshot/age-files";
+import { intoFlags } from "./into-flags";
 
 const namespaceName = matching(
   "name",
@@ -46,6 +47,7 @@ export const undeleteFlags = {
     ),
   }),
   ...searchFlags,
+  ...intoFlags,
   limit: flag(wholeNumber(0, 1_000), "number of deletions to list, or of keys to show in the preview", {
     fallback: "20",
   }),
@@ -55,7 +57,7 @@ export const undeleteFlags = {
 };
 
 /** The flags that have no meaning for the list. */
-export const targetOnlyFlags = Object.keys({ ...searchFlags, ...confirmFlags });
+export const targetOnlyFlags = Object.keys({ ...searchFlags, ...intoFlags, ...confirmFlags });
 
 export type UndeleteCall = CallWith<typeof undeleteFlags, "[key]">;
 

@@ -2,15 +2,16 @@
 import { toBinaryString } from "../../base/bytes";
 import { countOf, plural } from "../../base/text/format";
 import type { PreviewJson } from "../../rest/operations/restore";
-import type { DeletionJson, UndeletePlanJson } from "../../rest/operations/undelete";
+import type { DeletionJson } from "../../rest/operations/undelete";
 import { targetText } from "../../service/undelete/target";
 import { factLines } from "../backup/common";
 import { safe } from "../inspect/screen";
 import { bytesIn } from "../json-bytes";
 import { timeOf } from "../result";
 import { writerText } from "../writer-text";
+import type { Plan } from "./destination";
 
-type KeyJson = UndeletePlanJson["create"][number];
+type KeyJson = Plan["create"][number];
 
 /** The caller must escape the result. */
 export function targetTextOf(deletion: Omit<DeletionJson, "exact">): string {
@@ -42,7 +43,7 @@ export function keyLines(
 /** `into` is the URL of the cluster that is written to, if that is not the one with the preview. */
 export function previewLines(
   { source, origin, warnings = [] }: PreviewJson,
-  { deletion, counts, create, skipped, cautions, notes }: UndeletePlanJson,
+  { deletion, counts, create, skipped, cautions, notes }: Plan,
   into: string | undefined,
 ): string[] {
   const { revision, time, writer, exact } = deletion;

@@ -3,7 +3,7 @@ import { countOf, plural } from "../../base/text/format";
 import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import type { PreviewJson } from "../../rest/operations/restore";
-import type { DeletionJson, UndeletePlanJson } from "../../rest/operations/undelete";
+import type { DeletionJson } from "../../rest/operations/undelete";
 import type { UndeleteResult } from "../../service/undelete/report";
 import { identityHeaders } from "../backup/identity-header";
 import { base64Of } from "../framework/byte-text";
@@ -14,10 +14,16 @@ import { complain, printLines } from "../framework/output";
 import { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { OpenPreview, skippedExitCode, startOpening } from "../restore/open-preview";
-import { type Destination, ownCluster } from "./destination";
+import { type Destination, ownCluster, type Plan } from "./destination";
 import { firstRelease, type UndeleteCall, undeleteFlags } from "./flags";
+import { intoConnection, intoCredentialNames } from "./into-flags";
+import { IntoSource } from "./into-source";
 import { listDeletions } from "./list";
 import { keyLines, previewLines, targetTextOf } from "./preview-lines";
+import { SourceStore } from "./source-store";
+
+/** A write of many large values can take longer than the default of `--command-timeout`. */
+const sourceTimeoutMs = 30_000;
 
 export const undeleteCommand = command({
   usage: "[key]",
@@ -32,14 +38,25 @@ export const undeleteCommand = command({
     "% --namespace shop",
     "% /registry/deployments/shop/web --dry-run",
     "% --prefix app/orders/ --since 7d --identity key.txt",
+    "% --namespace shop --into etcd-1:2379 --into-user root",
   ],
   offers: ["key"],
   flags: undeleteFlags,
   async run(call) {
-    const { flags, say } = call;
+    const { flags, line, say } = call;
     const target = targetOf(call);
     if (target === undefined) return listDeletions(call);
+    const credential = intoCredentialNames.find((name) => line.given(name) !== undefined);
+    if (credential !== undefined && flags.into === undefined)
+      throw new BadUsage(`--${credential} requires --into`);
     const remote = await Remote.of(flags);
+    using source =
+      flags.into === undefined
+        ? undefined
+        : new SourceStore(await intoConnection(flags, say), flags.commandTimeout ?? sourceTimeoutMs);
+    const destination = source === undefined ? ownCluster : await IntoSource.checked(remote, source, flags);
+    // The search may find nothing for this reason, so the preview would be too late.
+    for (const warning of destination.warnings) say(safe(`warning: ${warning}`));
     const opening = await startOpening(remote, {
       path: "/deletion-previews",
       body: {
@@ -51,9 +68,10 @@ export const undeleteCommand = command({
       },
       headers: identityHeaders(flags, remote, say),
       since: firstRelease,
-    }).catch(withIdentityAdvice);
+      client: destination.member,
+    }).catch(withFlagAdvice);
     await using open = new OpenPreview(remote, opening, flags);
-    return await undelete(open, ownCluster(open), call);
+    return await undelete(open, destination, call);
   },
 });
 
@@ -71,26 +89,27 @@ function targetOf({ flags: { namespace, prefix }, arguments: [key] }: UndeleteCa
   return { key64: base64Of(key) };
 }
 
-/** A job reports its error only as text, and the member's text does not always name the flag. */
-function withIdentityAdvice(error: unknown): never {
-  const lacksIdentity = /no identity was specified|is not encrypted to the specified identity/;
-  if (
-    !(error instanceof Failure) ||
-    !lacksIdentity.test(error.message) ||
-    error.message.includes("--identity")
-  )
-    throw error;
-  const message = `${error.message.replace(/\.$/, "")}; pass the matching private key with --identity`;
-  throw new Failure(error.exitCode, message);
+/** A job reports its error only as text. The console shows that too, so it does not always name the flag. */
+const flagAdvice = [
+  { problem: / is (?:not )?encrypted\b.* identity /, flag: "--identity", value: "the matching private key" },
+  { problem: /several API servers have a namespace /, flag: "--prefix", value: "that prefix" },
+];
+
+function withFlagAdvice(error: unknown): never {
+  if (!(error instanceof Failure)) throw error;
+  const { exitCode, message } = error;
+  const advice = flagAdvice.find(({ problem, flag }) => problem.test(message) && !message.includes(flag));
+  if (advice === undefined) throw error;
+  throw new Failure(exitCode, `${message.replace(/\.$/, "")}; pass ${advice.value} with ${advice.flag}`);
 }
 
 async function undelete(open: OpenPreview, destination: Destination, call: UndeleteCall): Promise<number> {
   const { flags, say } = call;
   const isText = flags.writeOut !== "json";
-  const preview = await open.ready("the search").catch(withIdentityAdvice);
-  const plan = await open.closingOnSignal(destination.plan(flags.limit));
+  const preview = await open.ready("the search").catch(withFlagAdvice);
+  const plan = await open.closingOnSignal(destination.plan(open, preview, flags.limit));
   const { deletion, counts, rejection } = plan;
-  const lines = previewLines(preview, plan, undefined);
+  const lines = previewLines(preview, plan, destination.url);
   const report = (result: UndeleteResult | undefined, text: string): void =>
     printLines(isText ? ["", text] : [jsonOf(call, preview, plan, result)]);
   const prompts = flags.yes !== true && flags.dryRun !== true && rejection === undefined && counts.create > 0;
@@ -116,7 +135,7 @@ async function undelete(open: OpenPreview, destination: Destination, call: Undel
   }
   const from = deletion.exact ? "" : " from an earlier backup";
   await open.closingOnSignal(confirm(flags, `Create ${plural(counts.create, "key")}${from}?`));
-  const result = await destination.write(repeatAdvice(call, deletion));
+  const result = await destination.write(open, repeatAdvice(call, deletion));
   report(result, resultText(deletion, result));
   if (isText) printLines(surpriseLines(plan, result));
   return result.skipped + result.conflicts > 0 ? skippedExitCode : 0;
@@ -140,7 +159,7 @@ function resultText(deletion: DeletionJson, { created, skipped, conflicts }: Und
 }
 
 /** Names the keys that were not written, although the preview did not say so. */
-function surpriseLines(plan: UndeletePlanJson, result: UndeleteResult): string[] {
+function surpriseLines(plan: Plan, result: UndeleteResult): string[] {
   const idOf = ({ key, key64 }: UndeleteResult["firstSkipped"][number]): string =>
     JSON.stringify([key, key64]);
   const announced = new Set(plan.skipped.map(idOf));
@@ -154,9 +173,17 @@ function surpriseLines(plan: UndeletePlanJson, result: UndeleteResult): string[]
 
 function jsonOf(
   { flags }: UndeleteCall,
-  { source, origin, warnings }: PreviewJson,
-  plan: UndeletePlanJson,
+  { source, origin, warnings = [] }: PreviewJson,
+  plan: Plan,
   result: UndeleteResult | undefined,
 ): string {
-  return printableJson({ source, origin, warnings, ...plan, dryRun: flags.dryRun === true, result });
+  return printableJson({
+    source,
+    origin,
+    into: flags.into,
+    warnings,
+    ...plan,
+    dryRun: flags.dryRun === true,
+    result,
+  });
 }

@@ -74,7 +74,8 @@ test("the standby page works as documented, and the API server survives a cut-ov
       .replaceAll("etcd-1:2379", `127.0.0.1:${tlsPort}`)
       .replaceAll("etcd-2:2379", `127.0.0.1:${deadPort}`)
       .replaceAll("/var/backups/keelson", join(folder, "backups"))
-      .replaceAll("10 min ago", chosenTime);
+      .replaceAll("10 min ago", chosenTime)
+      .replace("keelson undelete", "$& --yes");
     blocks.delete(mark);
     return stage.start(["bash", "-ec", `export PATH=${path}\n${before}${text}`], folder);
   };
@@ -114,7 +115,7 @@ test("the standby page works as documented, and the API server survives a cut-ov
   await kubernetes.caches();
   await untilCaughtUp(standby);
   await compactAll(source);
-  await run("standby: undelete").output();
+  expect(await run("standby: undelete").output()).toContain("2 keys created");
   await kubernetes.caches("a", "b");
   expect((await source.call("range", prefix)).kvs.map(({ value }) => value)).toEqual(
     chosen.map(({ value }) => value),

@@ -1,0 +1,165 @@
+/** `keelson undelete --into`, from a standby into a real etcd. */
+import { expect, test } from "bun:test";
+import type { GrpcClient } from "../../../src/client/grpc-client";
+import { TestCa } from "../../../src/transport/tls/test-support";
+import { runCommand } from "../../rest/commands";
+import { freePorts, keelsonCommand, scratchDir } from "../../tools/server";
+import { until } from "../../tools/until";
+import { bytes, enableAuth, put, quickEtcd, Stage, valuesOf } from "../migration/support";
+import { RecordingProxy } from "./proxy";
+import { compactAll, putMany, root, rootFlags, startStandby, untilCaughtUp } from "./support";
+
+const deleteApp = (client: GrpcClient) =>
+  client.call("deleteRange", { key: bytes("app/"), rangeEnd: bytes("app0") });
+const undelete = (url: string, ...words: string[]) =>
+  runCommand(url, ["undelete", "--prefix=app/", ...words]);
+
+test("--into creates the missing keys in etcd, over TLS and with a password", async () => {
+  await using stage = new Stage();
+  const ca = new TestCa(scratchDir("ca"));
+  const [server, client] = [ca.issue("etcd"), ca.issue("root")];
+  const [port = 0, tlsPort] = await freePorts(2);
+  const tlsUrl = `https://127.0.0.1:${tlsPort}`;
+  const flags = [
+    `--cert-file=${server.certFile}`,
+    `--key-file=${server.keyFile}`,
+    `--trusted-ca-file=${ca.caFile}`,
+    "--client-cert-auth",
+    `--listen-client-urls=http://127.0.0.1:${port},${tlsUrl}`,
+  ];
+  const first = await stage.own(quickEtcd({ port, flags }));
+  await enableAuth(stage.client(first.url), root.password);
+  const source = stage.client(first.url, root);
+  const grant = async () => (await source.call("leaseGrant", { TTL: 600n })).ID;
+  const [live, expired, session] = [await grant(), await grant(), await grant()];
+  await putMany(source, "app/many/", 300);
+  await put(source, "app/pem", "-----BEGIN CERTIFICATE-----\n");
+  await put(source, "app/negative", "-1");
+  await source.call("put", { key: Buffer.from("app/\xff\0", "latin1"), value: bytes("") });
+  await put(source, "app/leased", "v", live);
+  const kept = await valuesOf(source);
+  await put(source, "app/expired", "v", expired);
+  await put(source, `app/lock/${session.toString(16)}`, "", session);
+  await put(source, "app/large", "x".repeat(200_000));
+  await deleteApp(source);
+  for (const ID of [expired, session]) await source.call("leaseRevoke", { ID });
+  await put(source, "app/many/7", "newer");
+  const standby = await startStandby(stage, first.url, rootFlags());
+  await untilCaughtUp(standby);
+  await compactAll(source);
+  await first.kill();
+  const limits = ["--max-request-bytes=100000", "--max-txn-ops=20"];
+  const etcd = await stage.own(quickEtcd({ port, dataDir: first.dataDir, flags: [...flags, ...limits] }));
+  const run = (...words: string[]) => undelete(standby.url, "--user=root:secret", ...words);
+
+  // The standby's login would be valid here too.
+  expect(await run(`--into=${etcd.url}`, "--yes")).toEqual({
+    code: 1,
+    out: "",
+    error: expect.stringMatching(/--into http:.*user name is empty.*--into-user/),
+  });
+  const password = [`--into=${etcd.url}`, "--into-user=root", `--into-password=${root.password}`];
+  expect(await undelete(standby.url, ...password, "--yes")).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("Log in with --user"),
+  });
+  expect((await run(`--into=${tlsUrl}`, `--cacert=${ca.caFile}`)).error).toContain("with --into-cacert");
+  const dry = await run(...password, "--dry-run");
+  expect(dry.out).toMatch(/Write to: +http:.*\nTo create: +304 keys\nExisting: +1 key.*\nSkipped: +2 keys/);
+  expect(await valuesOf(source)).toEqual({ "app/many/7": "newer" });
+
+  const done = await run(...password, "--yes");
+  expect(done).toMatchObject({ code: 3, error: "" });
+  expect(done.out).toMatch(/app\/expired: its lease has expired\n +app\/lock\/\w+: its lease has expired/);
+  expect(done.out).toMatch(/303 keys created, 3 skipped\.\n\n.*\n +app\/large: .*request limit/);
+  expect(await valuesOf(source)).toEqual({ ...kept, "app/many/7": "newer" });
+  expect((await source.call("range", { key: bytes("app/leased") })).kvs[0]!.lease).toBe(live);
+
+  await source.call("deleteRange", { key: bytes("app/negative") });
+  const tls = [
+    `--into-cacert=${ca.caFile}`,
+    `--into-cert=${client.certFile}`,
+    `--into-key=${client.keyFile}`,
+  ];
+  const again = await run(`--into=${tlsUrl}`, ...tls, "--yes", "-w", "json");
+  expect(JSON.parse(again.out)).toMatchObject({ into: tlsUrl, result: { created: 1, conflicts: 0 } });
+  expect(await valuesOf(source)).toEqual({ ...kept, "app/many/7": "newer" });
+});
+
+test("--into writes only from a standby, and only to its source", async () => {
+  await using stage = new Stage();
+  const [port = 0, twinPort = 0] = await freePorts(2);
+  const [etcd, other] = await Promise.all([stage.own(quickEtcd({ port })), stage.own(quickEtcd())]);
+  const source = stage.client(etcd.url);
+  await put(source, "kept");
+  await putMany(source, "app/", 3);
+  await deleteApp(source);
+  const link = stage.use(await RecordingProxy.start(etcd.url));
+  const standby = await startStandby(stage, link.url);
+  await untilCaughtUp(standby);
+  const refusal = async (...words: string[]) => {
+    const { code, error } = await undelete(standby.url, "--yes", ...words);
+    expect(code).toBe(1);
+    return error;
+  };
+
+  expect(await undelete(standby.url, "--yes")).toEqual({
+    code: 1,
+    out: expect.stringContaining("Keys to create:\n  app/0"),
+    error: expect.stringMatching(/read-only standby.*--into/),
+  });
+  expect(await refusal(`--into=${other.url}`)).toContain("is not the source of this standby: its cluster ID");
+  expect(await refusal(`--into=${standby.url}`)).toContain("is not the source of this standby");
+  expect(await valuesOf(stage.client(other.url))).toEqual({});
+
+  // The standby cannot see that its source is replaced.
+  link.cut();
+  const { members } = await source.call("memberList", {});
+  const [
+    {
+      name,
+      peerURLs: [peerUrl],
+    },
+  ] = members as [(typeof members)[number]];
+  await etcd.kill();
+  const flags = [
+    `--name=${name}`,
+    `--initial-advertise-peer-urls=${peerUrl}`,
+    `--initial-cluster=${name}=${peerUrl}`,
+  ];
+  const twin = await stage.own(quickEtcd({ port: twinPort, flags }));
+  const replaced = stage.client(twin.url);
+  expect(await refusal(`--into=${twin.url}`)).toContain("its revision 1 is behind the standby's 6");
+  for (let round = 0; round < 10; round++) await put(replaced, "unrelated");
+  expect(await refusal(`--into=${twin.url}`)).toContain("its keys at revision 6 differ");
+  await compactAll(replaced);
+  expect(await refusal(`--into=${twin.url}`)).toContain("its keys at revision 6 differ");
+  expect(await valuesOf(replaced)).toEqual({ unrelated: "v" });
+});
+
+test("--into plans again after the confirmation", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  const { ID } = await source.call("leaseGrant", { TTL: 600n });
+  await putMany(source, "app/", 2);
+  await put(source, "app/leased", "v", ID);
+  await deleteApp(source);
+  const standby = await startStandby(stage, etcd.url);
+  await untilCaughtUp(standby);
+  let screen = "";
+  await using terminal = new Bun.Terminal({
+    data: (_, data) => void (screen += Buffer.from(data).toString()),
+  });
+  const words = ["undelete", "--prefix=app/", `--endpoints=${standby.url}`, `--into=${etcd.url}`];
+  const child = stage.adopt(Bun.spawn([...keelsonCommand(), ...words], { terminal }), (one) =>
+    one.kill("SIGKILL"),
+  );
+  await until("the prompt appears", () => screen.includes("Create 3 keys? [y/N]"), 60_000);
+  await put(source, "app/0", "newer");
+  await source.call("leaseRevoke", { ID });
+  terminal.write("y\n");
+  expect(await child.exited).toBe(3);
+  await until("the skipped key is named", () => screen.includes("app/leased: its lease has expired"));
+  expect(await valuesOf(source)).toEqual({ "app/0": "newer", "app/1": "v" });
+});
