@@ -38,12 +38,11 @@ export const intoFlags = inGroup("From a standby into its source", {
 
 export const intoCredentialNames = Object.keys(credentialFlags);
 
-const plainNames = intoCredentialNames.map((name) => name.slice("into-".length));
-const plainFlagPattern = new RegExp(`(?<![\\w-])--(${plainNames.join("|")})(?![\\w-])`, "g");
-
 /** Messages about a connection name flags such as `--cacert`, which here would be the standby's. */
 export function withIntoFlags(message: string): string {
-  return message.replaceAll(plainFlagPattern, "--into-$1").replace(/^--endpoints\b/, "--into");
+  const renamed = (flag: string, name: string): string =>
+    `into-${name}` in credentialFlags ? `--into-${name}` : flag;
+  return message.replaceAll(/(?<![\w-])--([\w-]+)/g, renamed).replace(/^--endpoints\b/, "--into");
 }
 
 /** Reads no environment variables, because those are the standby's. May prompt for a password. */

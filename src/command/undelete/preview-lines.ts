@@ -48,7 +48,7 @@ export function previewLines(
 ): string[] {
   const { revision, time, writer, exact } = deletion;
   const keysIfAny = (count: number): string | undefined => (count === 0 ? undefined : plural(count, "key"));
-  const namesRevision = origin === "history" || new RegExp(`revision ${revision}\\b`).test(source);
+  const namesRevision = origin === "history" || /revision (\d+)/.exec(source)?.[1] === revision;
   return [
     ...factLines([
       ["Undelete", targetTextOf(deletion)],
