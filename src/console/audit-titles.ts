@@ -61,10 +61,12 @@ const titles: Readonly<Record<string, string>> = {
   "/backups/verify": "Test a restore",
   "/backups/open": "Preview a restore",
   "/restore/open": "Preview a restore",
+  "/restore/find": "Preview an undelete",
   "/restore/upload": "Upload a snapshot",
   "/restore/:id/cancel": "Cancel a restore",
   "/restore/:id/copy": "Restore keys",
   "/restore/:id/replace": "Restore the whole store",
+  "/restore/:id/undelete": "Undelete keys",
   "/restores/:id/confirm": "Discard the previous state",
 };
 

@@ -1,6 +1,6 @@
 /** The console of three members, behind a proxy that sends each request to the next one. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
+import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { sessionKeyKind } from "../../src/state/auth/session-records";
 import { RestHarness } from "../rest/harness";
 import { GrpcClient } from "../tools/grpc-client";
@@ -164,6 +164,33 @@ test("jobs and previews do not depend on the member, and a snapshot does not con
   expect(await (await fetch(`${other.url}/api/v1${job}`, { headers })).text()).toContain(
     `started on member ${owner.server.name}`,
   );
+});
+
+test("an undelete, and the form of a failed search, do not depend on the member", async () => {
+  const root = await signedIn(origin, "root");
+  await asRoot(async (client, login) => {
+    await client.call(KV.method.put, { key: Buffer.from("gone"), value: Buffer.from("back again") }, login);
+    await client.call(KV.method.deleteRange, { key: Buffer.from("gone") }, login);
+  });
+  const form = (await root.get("/ui/restore?source=deletion")).form("/ui/restore/find");
+  const search = async (name: string) => {
+    const { links } = await root.ended(await root.submit(form, { kind: "key", name, since: "7d" }));
+    return everywhere(
+      root,
+      links.find((link) => link.endsWith("/undelete"))!,
+    );
+  };
+  for (const failed of await search("never"))
+    expect(Object.fromEntries(failed.form("/ui/restore/find").fields)).toMatchObject({
+      name: "never",
+      since: "7d",
+    });
+  for (const [at, preview] of (await search("gone")).entries()) {
+    turn = at;
+    const { text } = await root.ended(await root.submit(preview.form(preview.url)));
+    expect(text).toContain(at === 0 ? "1 key recreated" : "0 keys recreated");
+  }
+  expect((await root.get("/ui/key?k=gone")).text).toContain("back again");
 });
 
 test("a page does not reload when its updates come from another member", async () => {

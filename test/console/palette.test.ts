@@ -39,6 +39,7 @@ test.each([
   ["backup now", "/ui/backups"],
   ["Compact", "/ui/space/compact"],
   ["point in time", "/ui/restore?source=point"],
+  ["undelete", "/ui/restore?source=deletion"],
 ])("%s finds its page first", async (find, href) => {
   expect((await offered(root, find))[0]?.href).toEqual(href);
 });

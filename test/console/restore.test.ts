@@ -52,7 +52,7 @@ async function effectsOn(page: Page): Promise<string[][]> {
 }
 
 const problems = {
-  point: "Keys were deleted or changed by mistake",
+  point: "Keys were changed by mistake",
   snapshot: "A planned change failed, and I took a snapshot before it",
   file: "The data is lost, and I have a snapshot file",
 };
@@ -168,7 +168,7 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   expect(await page.locator("main :is(input, select, table):visible").count()).toBe(0);
   await follow(problems.point);
   expect(await stepOn(page)).toBe("Restore point");
-  expect(await page.locator("main :is(input, select, table):not(#deletions *):visible").count()).toBe(1);
+  expect(await page.locator("main :is(input, select, table):visible").count()).toBe(1);
   await page.getByLabel("Restore to").fill("1 d ago");
   await page.getByText("More options").click();
   await page.getByLabel("Prefix").fill("past/");
@@ -190,27 +190,22 @@ test("a prefix is restored to a revision without a backup, and an invalid point 
   await page.context().close();
 });
 
-test("a deletion is undone without knowing its time, and later writes elsewhere are kept", async () => {
+test("a restored prefix keeps later writes elsewhere, and its changes can be undone", async () => {
   const settings = Object.fromEntries([1, 2, 3, 4, 5, 6].map((at) => [`config/shop/setting-${at}`, "set"]));
   await api.put({ ...settings, "orders/1": "open", "orders/2": "open" });
+  const { revision } = await api.ok<{ revision: string }>("GET", "/revision?at=now");
   await api.ok("DELETE", "/keys?prefix=config/shop/");
   await api.put({ "orders/1": "paid" });
   await api.ok("DELETE", "/kv/orders/2");
   const { page, follow, press } = await newPage(true);
-  await follow(problems.point);
-  const rows = page.locator("#deletions tbody tr");
-  expect(await rows.nth(0).innerText()).toMatch(/^config\/shop\/\s+6\s/);
-  expect(await rows.nth(1).innerText()).toMatch(/^orders\/2\s+1\s/);
-  expect(await accessFindings(page)).toEqual([]);
-  await press("Select");
+  await visit(page, `${api.url}/ui/restore?at=${revision}&prefix=config/shop/`);
+  await press("Continue");
   await follow("Restore config/shop/");
   await press("Restore keys");
   await page.getByText("6 keys written").waitFor();
   expect(await api.values("config/")).toEqual(settings);
   expect(await api.values("orders/")).toEqual({ "orders/1": "paid" });
   const result = page.url();
-  await visit(page, `${api.url}/ui/restore?source=point`);
-  expect(await page.innerText("#deletions")).not.toContain("config/shop/");
 
   await api.put({ "config/shop/later": "kept" });
   await visit(page, result);
@@ -225,6 +220,7 @@ test.each([
   ["?prefix=app/", "What happened?"],
   ["?at=5", "When were the keys last correct?"],
   ["?from=backups", "When were the keys last correct?"],
+  ["?source=deletion", "What was deleted?"],
   ["?source=backup", "Which backup?"],
 ])("the link /ui/restore%s opens its step", async (query, title) => {
   expect((await new Visitor(api.url).get(`/ui/restore${query}`)).title).toBe(title);

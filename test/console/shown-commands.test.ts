@@ -114,6 +114,10 @@ async function fill(): Promise<string[]> {
   await rest("PUT", "/backups/schedule", { when: "daily", to: [destination] });
   await resultOf(await rest("POST", "/backups"));
   const id = await preview();
+  await rest("PUT", "/kv/gone", "1");
+  await rest("DELETE", "/kv/gone");
+  const deletion = await rest("POST", "/deletion-previews", { key: "gone" });
+  await resultOf({ id: at(deletion, "job") });
   await rest("POST", "/roles", { name: "readers" });
   await rest("POST", "/users", { name: "ada", noPassword: true, roles: ["readers"] });
   await rest("POST", "/users", { name: "root", password: passwordOf("root"), roles: ["root"] });
@@ -137,6 +141,7 @@ async function fill(): Promise<string[]> {
     "/space/compact/gain",
     `/backups/list?from=${encodeURIComponent(destination)}`,
     `/restore/${id}/progress`,
+    `/restore/${at(deletion, "id")}/undelete`,
   ];
 }
 

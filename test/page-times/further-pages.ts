@@ -75,6 +75,10 @@ export async function furtherPages(
   const api = new RestoreClient(base);
   const verification = await api.ok<{ id: string }>("POST", "/backups/verify");
   await api.resultOf(verification.id);
+  await api.put({ gone: "1" });
+  await api.ok("DELETE", "/kv/gone");
+  const deletion = await api.ok<{ id: string; job: string }>("POST", "/deletion-previews", { key: "gone" });
+  await api.resultOf(deletion.job);
   const modRevision = (await fetch(`${base}/api/v1/kv/${key.slice("k=".length)}`)).headers.get(
     "keelson-mod-revision",
   );
@@ -98,6 +102,7 @@ export async function furtherPages(
     ...["", "/progress", "/replace", "/copy?prefix=tree/3/", `/key?${key}`, `/value?${key}`].map(
       (page) => preview + page,
     ),
+    `/restore/${deletion.id}/undelete`,
     `/backups/verification?job=${verification.id}`,
     "/user?name=ann",
     "/user/delete?name=ann",
@@ -105,7 +110,10 @@ export async function furtherPages(
     "/role?name=readers",
     "/role/delete?name=readers",
   ].map((path) => ({
-    what: path.replace(preview, "/restore/ID").replace(key, "k=KEY").replace(member, "ID"),
+    what: path
+      .replace(/^\/restore\/\w+/, "/restore/ID")
+      .replace(key, "k=KEY")
+      .replace(member, "ID"),
     path,
   }));
 }

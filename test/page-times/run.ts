@@ -115,6 +115,8 @@ async function pagesOf(base: string): Promise<Timed[]> {
     { what: "Moments", path: "/moments" },
     { what: "Backups", path: "/backups" },
     { what: "Restore", path: "/restore" },
+    { what: "Deletions", path: "/restore?source=deletion" },
+    { what: "Deletions, waiting for the list", path: "/restore?source=deletion&wait" },
     { what: "Users", path: "/users" },
     { what: "Roles", path: "/roles" },
     { what: "Audit", path: "/audit" },

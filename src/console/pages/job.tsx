@@ -23,6 +23,7 @@ const kinds: Readonly<Record<string, { readonly title: string; readonly home: Se
   backup: { title: "New backup", home: "backups" },
   verify: { title: "Snapshot verification", home: "snapshots" },
   "verify backups": { title: "Backup verification", home: "backups" },
+  undelete: { title: "Undelete", home: "restore" },
   compact: { title: "Compaction", home: "space" },
   defragment: { title: "Defragmentation", home: "space" },
   hashes: { title: "Comparison of members", home: "members" },
@@ -155,7 +156,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
 /** The fields of a result depend on the kind of job. */
 type ResultFields = Readonly<Record<string, unknown>>;
 
-function resultFacts({ written, skipped, revision, sound, problem }: ResultFields): Html {
+function resultFacts({ created, written = created, skipped, revision, sound, problem }: ResultFields): Html {
   return (
     <>
       {typeof written === "number" && <Fact label="Keys written">{countOf(written)}</Fact>}

@@ -137,6 +137,12 @@ const storage: readonly Place[] = [
     "/restore/open /restore/upload /restore/:id /restore/:id/key /restore/:id/value /restore/:id/copy " +
       "/restore/:id/replace /restore/:id/progress /restore/:id/cancel /restore/:id/close /restores/:id/confirm",
   ),
+  action(
+    "Undelete keys or a namespace",
+    "/ui/restore?source=deletion",
+    "undelete, recent deletions, deleted namespace, recover deleted keys",
+    "/restore/find /restore/:id/undelete",
+  ),
   main("protected", "safeguards, delete protection"),
   action("Protect or unprotect a prefix", "/ui/protected", "protection", "/protected/add /protected/remove"),
   main("rollbacks", "rollback, automatic rollback, safeguards"),

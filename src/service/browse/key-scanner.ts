@@ -11,8 +11,6 @@ import { type ListedKey, listedKey, prefixEndOf } from "../../state/mvcc/listing
 import {
   type Bounds,
   Comparison,
-  type Deletion,
-  Deletions,
   type EventOptions,
   Events,
   type KeyFilter,
@@ -26,15 +24,13 @@ import { recordValue } from "../../state/mvcc/record";
 import { remember } from "../auth/remember";
 import { filterOf, type SearchText } from "./key-search";
 
-export type { Bounds, ChangeKind, Deletion, Position, SortField } from "../../state/mvcc/scans";
+export type { Bounds, ChangeKind, Position, SortField } from "../../state/mvcc/scans";
 
 const sliceMs = 3;
 /** The maximum number of cached scans. An evicted scan starts over. */
 const keptMax = 64;
 /** A scan is not cached if its query asks for more results than this. */
 const keptRowsMax = 100;
-/** How many revisions are searched for deletions. This limits the time and the memory of that scan. */
-const recentRevisionsMax = 20_000;
 
 export const prefixBounds = (prefix: string): Bounds => ({ low: prefix, high: prefixEndOf(prefix) });
 export const keyBounds = (key: string): Bounds => ({ low: key, high: `${key}\0` });
@@ -124,24 +120,6 @@ export class KeyScanner {
     // searches out of the cache.
     const scan = effortMs === Infinity ? fresh : this.#resumed(question, call, fresh);
     return { ...(await this.#run(scan, effortMs, call)), ...scan.first.page() };
-  }
-
-  /** The recent revisions that deleted the most keys, largest first. Empty if a compaction overtakes the scan. */
-  async largestDeletions(bounds: Bounds, rowsMax: number, call: Call): Promise<Deletion[]> {
-    this.#check(bounds, call);
-    const { revision, compactedRevision } = this.member.state;
-    const scan = new Deletions(
-      bounds,
-      Math.max(1, compactedRevision, revision - recentRevisionsMax),
-      revision,
-    );
-    try {
-      await this.#run(scan, Infinity, call);
-    } catch (error) {
-      if (scan.oldest < this.member.state.compactedRevision) return [];
-      throw error;
-    }
-    return scan.largest(rowsMax);
   }
 
   /**

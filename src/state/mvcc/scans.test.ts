@@ -5,16 +5,7 @@ import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { put, remove } from "../test-support";
 import { prefixEndOf } from "./listing";
-import {
-  Comparison,
-  Deletions,
-  Events,
-  type KeyFilter,
-  Neighbours,
-  type Position,
-  type Scan,
-  Search,
-} from "./scans";
+import { Comparison, Events, type KeyFilter, Neighbours, type Position, type Scan, Search } from "./scans";
 
 const state = StateMachine.open(openStateDatabase(":memory:"));
 const writes: { revision: number; key: string; value: string | undefined }[] = [];
@@ -99,19 +90,4 @@ test.each([
   const { last, next } = ended(new Neighbours(bounds, before));
   expect(last).toBe(own.findLast(({ revision }) => revision <= before)?.revision ?? 0);
   expect(next).toBe(own.find(({ revision }) => revision > before)?.revision ?? Infinity);
-});
-
-test("deletions are grouped by revision, largest first, without the keys that exist again", () => {
-  const own = StateMachine.open(openStateDatabase(":memory:"));
-  for (const key of ["a/1", "a/2", "a/3", "b", "c", "d"]) put(own, key, "value");
-  const range = remove(own, "a/", "a0").revision;
-  for (const key of ["b", "c", "d"]) remove(own, key);
-  const newest = own.revision;
-  put(own, "a/1", "again");
-  const scan = new Deletions({ low: "", high: undefined }, 1, own.revision);
-  while (!scan.done) scan.step(own.store);
-  expect(scan.largest(2)).toEqual([
-    { revision: range, keys: 2, firstKey: "a/2", lastKey: "a/3" },
-    { revision: newest, keys: 1, firstKey: "d", lastKey: "d" },
-  ]);
 });

@@ -227,52 +227,6 @@ export class Events extends Scan {
   }
 }
 
-/** The keys that one revision has deleted, and that have not been written since. */
-export interface Deletion {
-  readonly revision: Revision;
-  keys: number;
-  readonly firstKey: string;
-  lastKey: string;
-}
-
-/** Groups the keys that were deleted in revisions (after, until], and are still missing, by revision. */
-export class Deletions extends Scan {
-  readonly #byRevision = new Map<Revision, Deletion>();
-
-  constructor(
-    bounds: Bounds,
-    after: Revision,
-    readonly until: Revision,
-  ) {
-    super(bounds, after, after);
-  }
-
-  protected visit(_store: MvccStore, key: string, entry: KeyEntry): boolean {
-    const revision = entry.main;
-    if (revision > this.until || entry.sequence > 0) return true;
-    const deletion = this.#byRevision.getOrInsert(revision, {
-      revision,
-      keys: 0,
-      firstKey: key,
-      lastKey: key,
-    });
-    deletion.keys++;
-    deletion.lastKey = key;
-    return true;
-  }
-
-  /** The deletions with the most keys. Of those with equally many, the newest come first. */
-  largest(rowsMax: number): Deletion[] {
-    const bySize = (a: Deletion, b: Deletion): number => b.keys - a.keys || b.revision - a.revision;
-    let largest: Deletion[] = [];
-    // Sorting all of them would block the event loop.
-    for (const deletion of this.#byRevision.values())
-      if (largest.length < rowsMax || bySize(deletion, largest.at(-1)!) < 0)
-        largest = [...largest, deletion].sort(bySize).slice(0, rowsMax);
-    return largest;
-  }
-}
-
 /** Finds the two changes of a key range that are nearest to revision `at`, so that `last <= at < next`. */
 export class Neighbours extends Scan {
   last = 0;

@@ -42,7 +42,7 @@ export function curlKey(origin: string, key: Uint8Array, options = "", query = "
 /** What a command needs to reach this member. The user and the TLS files come from the shell's environment. */
 export type Connection = Pick<PageRequest, "origin" | "needsUser" | "hasAdminToken" | "services" | "call">;
 
-function settingOf({ services, call }: Connection, flag: string): string | undefined {
+export function settingOf({ services, call }: Connection, flag: string): string | undefined {
   return services.status.ownSettings(call).find(({ name }) => name === flag)?.value || undefined;
 }
 

@@ -17,7 +17,7 @@ import { parameter, prefixOf, withParameters } from "./list-url";
 import { RollbackBanner } from "../rollbacks";
 
 /** The attributes of an element that updates the page's parts from `url`. */
-function updatesParts(url: string, trigger: string): Record<string, string> {
+export function updatesParts(url: string, trigger: string): Record<string, string> {
   return {
     "hx-get": url,
     "hx-trigger": trigger,

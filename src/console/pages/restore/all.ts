@@ -3,10 +3,12 @@ import type { Action, Page } from "../../page";
 import { browsePage } from "./browse";
 import { choosePage, closeSnapshot, openSnapshot, uploadSnapshot } from "./choose";
 import { copyKeys, copyPage, snapshotKeyPage, snapshotValue } from "./copy";
+import { findDeletion } from "./find-deletion";
 import { openBackup } from "./open-backup";
 import { discardPage, discardState } from "./previous-state";
 import { cancelWork, progressPage } from "./progress";
 import { replacePage, replaceStore, replaceStoreCommand } from "./replace";
+import { undeleteKeys, undeletePage } from "./undelete";
 
 export const restorePages: readonly Page[] = [
   choosePage,
@@ -16,16 +18,19 @@ export const restorePages: readonly Page[] = [
   snapshotValue,
   copyPage,
   replacePage,
+  undeletePage,
   discardPage,
 ];
 export const restoreActions: readonly Action[] = [
   openBackup,
   openSnapshot,
   uploadSnapshot,
+  findDeletion,
   closeSnapshot,
   cancelWork,
   copyKeys,
   replaceStore,
   replaceStoreCommand,
+  undeleteKeys,
   discardState,
 ];

@@ -9,7 +9,6 @@ import { Button, NextPageButton } from "../../components/button";
 import { Checkbox, QueryForm, TextField } from "../../components/form";
 import { type Column, Table } from "../../components/table";
 import { Bytes } from "../../components/values";
-import { pageHeaders } from "../../headers";
 import type { Html } from "../../html";
 import type { Page, PageContent } from "../../page";
 import { countOf } from "../../../base/text/format";
@@ -17,7 +16,7 @@ import { bytesParameter, commands, curl } from "../keys/commands";
 import { KeyLink } from "../keys/links";
 import { base64Url, parameter, queryBytes } from "../keys/list-url";
 import { keysCommand } from "./commands";
-import { forRoot, parentOf, prefixIn, previewHref, previewOf, sourceText, trailOf } from "./common";
+import { forRoot, parentOf, prefixIn, previewHref, previewOf, seeOther, sourceText, trailOf } from "./common";
 import { Screen } from "./flow";
 import { Methods } from "./methods";
 
@@ -31,8 +30,8 @@ export const browsePage: Page = {
     const preview = previewOf(request);
     const prefix = prefixIn(request, preview);
     const here = parameter("prefix", prefix);
-    if (preview.facts === undefined)
-      return { status: 303, headers: { ...pageHeaders, location: previewHref(preview, "/progress", here) } };
+    if (preview.origin.kind === "deletion") return seeOther(previewHref(preview));
+    if (preview.facts === undefined) return seeOther(previewHref(preview, "/progress", here));
     const view = { unchanged: query.has("unchanged"), flat: query.has("flat") };
     const wanted = {
       prefix: toBinaryString(prefix),

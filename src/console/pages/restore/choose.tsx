@@ -2,6 +2,7 @@
 /** The first two steps of a restore: what happened, which selects the kind of source, and the restore point. */
 import type { Preview } from "../../../service/restore/preview";
 import { decryptedUpload } from "../../../service/restore/identities";
+import { targetText } from "../../../service/undelete/target";
 import { Problem } from "../../../api/http/problem";
 import { Disclosure, Empty, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
@@ -27,6 +28,7 @@ import {
   sourceText,
   readOnlyText,
 } from "./common";
+import { deletionContent, linkedSearch } from "./deletion-form";
 import { Screen, type SourceForm, StepButtons } from "./flow";
 import { archiveSource, type Rejected } from "./from-backups";
 import { PreviousStates } from "./previous-state";
@@ -36,7 +38,7 @@ const formBytesMax = 32 * 1024 ** 2;
 
 const sources = {
   point: {
-    text: "Keys were deleted or changed by mistake",
+    text: "Keys were changed by mistake",
     help: "Return them to a point in time before the mistake. A recent point needs no backup.",
     icon: "history",
     question: "When were the keys last correct?",
@@ -62,6 +64,12 @@ const sources = {
 } as const;
 type SourceKind = keyof typeof sources;
 const sourceKinds = Object.keys(sources) as SourceKind[];
+
+const deletionChoice = {
+  text: "Keys or a Kubernetes namespace were deleted",
+  help: "See the recent deletions, or find an older one by name. You do not need to know the time.",
+  icon: "trash-2",
+} as const;
 
 /** Emergencies that bring users to this page, but that a restore in the console does not fix. */
 const otherProblems: readonly Choice[] = [
@@ -90,6 +98,7 @@ export const choosePage: Page = {
   path: "/restore",
   render(request) {
     const { query } = request;
+    if (query.text("source") === "deletion") return deletionContent(request, linkedSearch(request));
     const [prefix, from] = [prefixOf(query), query.text("from")?.trim() || undefined];
     const source =
       sourceKinds.find((kind) => kind === query.text("source")) ??
@@ -108,7 +117,12 @@ function sourceContent(request: PageRequest, prefix: Uint8Array): PageContent {
       <Screen step="Problem" commands={[keelson(request, 'restore --to-time "5 min ago" --dry-run')]}>
         <PreviousStates request={request} />
         <p class="lead">{readOnlyText(request) ?? "You will see a preview before anything is changed."}</p>
-        <Choices of={sourceKinds.map((kind) => ({ ...sources[kind], href: sourceHref(prefix, kind) }))} />
+        <Choices
+          of={[
+            { ...deletionChoice, href: sourceHref(prefix, "deletion") },
+            ...sourceKinds.map((kind) => ({ ...sources[kind], href: sourceHref(prefix, kind) })),
+          ]}
+        />
         <Section title="Problems that need no restore">
           <Choices of={otherProblems} />
         </Section>
@@ -206,7 +220,11 @@ function Opened({ request, prefix }: { readonly request: PageRequest; readonly p
       </p>
       {previews.map((one) => (
         <Form request={request} action={`/restore/${one.id}/close`} class="bare open-preview">
-          <a href={previewHref(one, "", parameter("prefix", prefix))}>{`From ${sourceText(request, one)}`}</a>
+          <a href={previewHref(one, "", parameter("prefix", prefix))}>
+            {one.origin.kind === "deletion"
+              ? `Undelete ${targetText(one.origin.target)}`
+              : `From ${sourceText(request, one)}`}
+          </a>
           <Button>Close</Button>
         </Form>
       ))}

@@ -1,5 +1,6 @@
 /** The `keelson restore` commands that do the same as the pages of a preview. */
 import { isUtf8 } from "node:buffer";
+import { Problem } from "../../../api/http/problem";
 import { timeText } from "../../../backup/json";
 import type { Preview, PreviewOrigin } from "../../../service/restore/preview";
 import type { Command } from "../../components/values";
@@ -12,7 +13,7 @@ export function flagText(name: string, value: string | undefined): string[] {
 
 export const identityFlag = "--identity key.txt";
 
-function sourceFlags(origin: PreviewOrigin): string[] {
+function sourceFlags(origin: Exclude<PreviewOrigin, { kind: "deletion" }>): string[] {
   switch (origin.kind) {
     case "history":
       return origin.moment ? flagText("to", origin.moment.name) : [`--to-revision ${origin.revision}`];
@@ -22,8 +23,6 @@ function sourceFlags(origin: PreviewOrigin): string[] {
       return [...flagText("file", origin.name), ...(origin.name.endsWith(".age") ? [identityFlag] : [])];
     case "undo":
       return flagText("undo", origin.restore);
-    case "deletion":
-      return [];
     case "backup": {
       const { name, revision, timeMs, series } = origin.point;
       const point = [
@@ -42,6 +41,10 @@ function sourceFlags(origin: PreviewOrigin): string[] {
 }
 
 export function restoreCommand(connection: Connection, { origin }: Preview, flags: string): Command {
+  if (origin.kind === "deletion")
+    throw new Problem("conflict", "The preview has only the keys of a deletion.", {
+      fix: "To recreate them, select it under Open previews on the Restore page.",
+    });
   return keelson(connection, ["restore", ...sourceFlags(origin), flags].join(" "));
 }
 

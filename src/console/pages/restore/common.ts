@@ -1,7 +1,9 @@
 /** Helpers shared by the pages that show a snapshot opened for a restore. */
+import type { Answer } from "../../../api/http/answer";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { type Preview, scopeOf } from "../../../service/restore/preview";
 import { isSnapshotName } from "../../../service/snapshots/snapshot-info";
+import { pageHeaders } from "../../headers";
 import type { PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
 import { plainLine } from "../../../values/visible";
@@ -11,6 +13,8 @@ import { snapshotOrigin } from "../snapshots";
 /** These pages require root, because a snapshot contains all values and password hashes. */
 export const forRoot = { section: "restore", permission: "root" } as const;
 export const home = { text: "Restore", href: "/ui/restore" } as const;
+
+export const deletionsHref = address(home.href, { source: "deletion" });
 
 /** The URL of the first step, or with `source` of the second. */
 export function sourceHref(prefix: Uint8Array, source?: string, from?: string): string {
@@ -32,12 +36,25 @@ export function prefixIn(request: PageRequest, preview: Preview): Uint8Array {
   return toBinaryString(prefix).startsWith(scopeOf(preview)) ? prefix : fromBinaryString(scopeOf(preview));
 }
 
+/** Without `page`, the preview's first page. The keys of a deletion cannot be browsed, so that is its preview. */
 export function previewHref(
-  { id }: Preview,
+  { id, origin }: Preview,
   page: "" | "/key" | "/value" | "/copy" | "/replace" | "/progress" = "",
   parameters: Parameters<typeof address>[1] = {},
 ): string {
+  if (page === "" && origin.kind === "deletion") return `/ui/restore/${id}/undelete`;
   return address(`/ui/restore/${id}${page}`, parameters);
+}
+
+export function seeOther(location: string): Answer {
+  return { status: 303, headers: { ...pageHeaders, location } };
+}
+
+/** Turns the message of a service into a sentence. */
+export function sentenceOf(message: string): string {
+  return message
+    .replace(/^[a-z]+ /, (word) => word[0]!.toUpperCase() + word.slice(1))
+    .replace(/(?<![.?!])$/, ".");
 }
 
 /** The parent prefix of a key or prefix: "a/b/c" and "a/b/c/" both give "a/b/". */

@@ -24,7 +24,16 @@ import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-ur
 import { isSame as isSameVersion } from "../../../service/restore/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { keysCommand } from "./commands";
-import { forRoot, parentOf, prefixIn, previewHref, previewOf, sourceText, trailOf } from "./common";
+import {
+  forRoot,
+  parentOf,
+  prefixIn,
+  previewHref,
+  previewOf,
+  sentenceOf,
+  sourceText,
+  trailOf,
+} from "./common";
 import { Effects } from "./effects";
 import { Screen, StepButtons } from "./flow";
 
@@ -166,7 +175,7 @@ export const copyPage: Page = {
         <Screen step="Preview" commands={copyCommands(request, { ...wish, name: prefix, revision })}>
           {rejection !== undefined && (
             <NoticeBox tone="bad" title="A protected prefix blocks this restore">
-              <p>{`${rejection[0]!.toUpperCase()}${rejection.slice(1)}.`}</p>
+              <p>{sentenceOf(rejection)}</p>
               <div class="actions">
                 <LinkButton href={otherHref}>{otherText}</LinkButton>
                 <LinkButton href="/ui/protected">Show protected prefixes</LinkButton>

@@ -1,67 +1,141 @@
 /** @jsxImportSource #console */
-/** The largest recent deletions, for a user who knows that keys are missing, but not since when. */
-import { fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { countOf } from "../../../base/text/format";
-import { type Deletion, prefixBounds } from "../../../service/browse/key-scanner";
-import { Section } from "../../components/boxes";
-import { Button } from "../../components/button";
+/** The list of recent deletions, for a user who knows that keys are missing, but not since when. */
+import { PlainCall } from "../../../api/plain-call";
+import { fromBinaryString } from "../../../base/bytes";
+import { countOf, plural } from "../../../base/text/format";
+import { formatTime } from "../../../base/text/time";
+import type { ListedDeletion } from "../../../service/undelete/deletion-list";
+import type { Target } from "../../../service/undelete/target";
+import type { DeletionList } from "../../../service/undelete/undeletes";
+import { Empty, Section } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
 import { Form, Hidden } from "../../components/form";
 import { actionsColumn, Table } from "../../components/table";
 import { Bytes, ExactTime } from "../../components/values";
+import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
-import { base64Url } from "../keys/list-url";
+import { address } from "../../query";
+import { updatesParts } from "../keys/following";
+import { base64Url, parameter } from "../keys/list-url";
+import { home } from "./common";
 
-const rowsMax = 5;
+const title = "Recent deletions";
+const rowsMax = 20;
+/** The list can take seconds in a large store. After this time, the page is sent without it. */
+const effortMs = 150;
+const patientHref = address(home.href, { source: "deletion", wait: true });
 
-/** The key itself if there is only one. Otherwise the longest prefix that ends with "/" and covers all keys. */
-function prefixOf({ keys, firstKey, lastKey }: Deletion): Uint8Array {
-  if (keys === 1) return fromBinaryString(firstKey);
-  let sharedLength = 0;
-  while (sharedLength < firstKey.length && firstKey[sharedLength] === lastKey[sharedLength]) sharedLength++;
-  const shared = firstKey.slice(0, sharedLength);
-  return fromBinaryString(shared.includes("/") ? shared.slice(0, shared.lastIndexOf("/") + 1) : shared);
+/** Undefined if the list takes too long, and the request does not ask to wait for it. */
+async function listOf(request: PageRequest): Promise<DeletionList | undefined> {
+  const call = new PlainCall(request.call.caller, undefined, request.call);
+  request.exchange().onCancel(() => call.cancel());
+  const timer = request.query.has("wait") ? undefined : setTimeout(() => call.cancel(), effortMs);
+  try {
+    return await request.services.undeletes.list(rowsMax, call);
+  } catch (error) {
+    if (call.canceled) return undefined;
+    throw error;
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
-export async function recentDeletions(request: PageRequest, prefix: Uint8Array): Promise<Html> {
-  const { services, call, nowMs } = request;
-  const rows = await services.browser.scans.largestDeletions(
-    prefixBounds(toBinaryString(prefix)),
-    rowsMax,
-    call,
-  );
-  if (rows.length === 0) return <></>;
+export async function recentDeletions(request: PageRequest): Promise<Html> {
+  const list = await listOf(request);
   return (
-    <Section
-      title="Largest recent deletions"
-      id="deletions"
-      lead="If one of these was the mistake, select it. This compares only its prefix, as it was just before the deletion."
-    >
+    <div id="deletions" data-part>
+      {list === undefined ? <Pending /> : <Listed request={request} list={list} />}
+    </div>
+  );
+}
+
+function Pending(): Html {
+  return (
+    <Section title={title}>
+      <p
+        class="needs-script muted"
+        role="status"
+        data-fallback={patientHref}
+        hx-config="timeout:120s"
+        {...updatesParts(patientHref, "load, every 2s")}
+      >
+        Reading the retained history…
+      </p>
+      <p class="without-script">
+        <a href={patientHref}>List the recent deletions</a>. This can take a few seconds.
+      </p>
+    </Section>
+  );
+}
+
+function coverageText({ start: { revision, timeMs } }: DeletionList): string {
+  if (revision <= 1) return "This list covers only the retained history, which has not been compacted yet.";
+  const since = `${timeMs === undefined ? "" : `${formatTime(timeMs)}, `}revision ${revision}`;
+  return `This list covers only the retained history, since ${since}. For an older deletion, search by name above.`;
+}
+
+function Listed({ request, list }: { readonly request: PageRequest; readonly list: DeletionList }): Html {
+  const { rows, total } = list;
+  return (
+    <Section title={title} lead={coverageText(list)}>
       <Table
-        caption="Largest recent deletions"
+        caption={title}
         rows={rows}
         columns={[
-          {
-            head: "Prefix or key",
-            names: true,
-            cell: (one) => (prefixOf(one).length === 0 ? "All keys" : <Bytes of={prefixOf(one)} />),
-          },
-          { head: "Missing keys", numeric: true, cell: ({ keys }) => countOf(keys) },
-          {
-            head: "Deleted at",
-            cell: ({ revision }) => (
-              <ExactTime atMs={services.history.timeOf(BigInt(revision))} nowMs={nowMs} />
-            ),
-          },
-          { head: "Revision", numeric: true, priority: 3, cell: ({ revision }) => revision },
-          actionsColumn((one: Deletion) => (
-            <Form request={request} action="/backups/open" class="bare">
-              <Hidden fields={{ point: one.revision - 1, prefix64: base64Url(prefixOf(one)) }} />
-              <Button>Select</Button>
-            </Form>
-          )),
+          { head: "Deleted", names: true, cell: ({ target }) => <TargetName of={target} /> },
+          { head: "Keys", numeric: true, cell: ({ keys }) => countOf(keys) },
+          { head: "Time", cell: ({ timeMs }) => <ExactTime atMs={timeMs} nowMs={request.nowMs} /> },
+          { head: "Writer", cell: ({ writer }) => <WriterName writer={writer} /> },
+          actionsColumn((row: ListedDeletion) => <RowButton request={request} row={row} />),
         ]}
+        empty={<Empty title="No recent deletions found" />}
       />
+      <p class="muted note">
+        {total > rows.length && `Showing the ${rows.length} largest of ${plural(total, "deletion")}. `}
+        Routine deletions, such as those of events, replaced pods and expired leases, are omitted.
+      </p>
     </Section>
+  );
+}
+
+function TargetName({ of: { kind, name, apiPrefix } }: { readonly of: Target }): Html {
+  if (name === "") return <>All keys</>;
+  return (
+    <>
+      <span class="muted">{kind}</span> <Bytes of={fromBinaryString(name)} />
+      {apiPrefix !== undefined && (
+        <>
+          {" "}
+          <span class="muted">under</span> <Bytes of={fromBinaryString(apiPrefix)} />
+        </>
+      )}
+    </>
+  );
+}
+
+function RowButton({ request, row }: { readonly request: PageRequest; readonly row: ListedDeletion }): Html {
+  const { target, revision, isLatest, needsTime } = row;
+  const [name, apiPrefix] = [fromBinaryString(target.name), fromBinaryString(target.apiPrefix ?? "")];
+  if (needsTime) {
+    const fields = { kind: target.kind, ...parameter("name", name), ...parameter("api-prefix", apiPrefix) };
+    return (
+      <LinkButton href={address(home.href, { source: "deletion", ...fields, ended: revision + 1 })}>
+        Choose a time
+      </LinkButton>
+    );
+  }
+  return (
+    <Form request={request} action="/restore/find" class="bare">
+      <Hidden
+        fields={{
+          kind: target.kind,
+          name64: base64Url(name),
+          ...(apiPrefix.length > 0 && { "api-prefix64": base64Url(apiPrefix) }),
+          ...(!isLatest && { at: revision }),
+        }}
+      />
+      <Button>Preview</Button>
+    </Form>
   );
 }

@@ -1,12 +1,13 @@
 /** @jsxImportSource #console */
 /** What a restore will do to the keys, in the verbs of `keelson restore`. */
+import type { IconName } from "../../../../web/icons";
 import { fromBinaryString } from "../../../base/bytes";
 import { countOf, plural } from "../../../base/text/format";
 import type { KeyGroup, KeyGroups } from "../../../service/restore/key-groups";
 import { listedKeysMax } from "../../../service/restore/key-groups";
 import type { Preview } from "../../../service/restore/preview";
 import { Icon } from "../../components/icon";
-import type { Html } from "../../html";
+import type { Child, Html } from "../../html";
 import { KeyLink } from "../keys/links";
 import { keyHref, parameter } from "../keys/list-url";
 import { previewHref } from "./common";
@@ -56,22 +57,47 @@ function Effect(props: { readonly preview: Preview; readonly verb: Verb; readonl
   const hrefOf = (key: Uint8Array): string =>
     verb === "Delete" || verb === "Keep" ? keyHref(key) : previewHref(preview, "/key", parameter("k", key));
   return (
-    <section data-verb={verb}>
+    <EffectSection verb={verb} title={`${verb} ${plural(of.count, "key")}`} {...verbs[verb]}>
+      <KeyList
+        count={of.count}
+        first={keys.map((key) => (
+          <KeyLink of={key} href={hrefOf(key)} />
+        ))}
+      />
+    </EffectSection>
+  );
+}
+
+/** One row of a preview's `restore-effects`. `verb` selects its colour. */
+export function EffectSection(props: {
+  readonly verb?: Verb;
+  readonly title: string;
+  readonly icon: IconName;
+  readonly help: string;
+  readonly children?: Child;
+}): Html {
+  return (
+    <section data-verb={props.verb}>
       <header>
         <h2>
-          <Icon name={verbs[verb].icon} />
-          {`${verb} ${plural(of.count, "key")}`}
+          <Icon name={props.icon} />
+          {props.title}
         </h2>
-        <p class="muted">{verbs[verb].help}</p>
+        <p class="muted">{props.help}</p>
       </header>
-      <ul>
-        {keys.map((key) => (
-          <li>
-            <KeyLink of={key} href={hrefOf(key)} />
-          </li>
-        ))}
-        {of.count > keys.length && <li class="muted">{`and ${countOf(of.count - keys.length)} more`}</li>}
-      </ul>
+      {props.children}
     </section>
+  );
+}
+
+/** Lists the first of `count` keys. */
+export function KeyList({ first, count }: { readonly first: readonly Html[]; readonly count: number }): Html {
+  return (
+    <ul>
+      {first.map((key) => (
+        <li>{key}</li>
+      ))}
+      {count > first.length && <li class="muted">{`and ${countOf(count - first.length)} more`}</li>}
+    </ul>
   );
 }

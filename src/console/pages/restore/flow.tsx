@@ -4,21 +4,27 @@ import { Button, LinkButton } from "../../components/button";
 import { type Command, CommandsSection } from "../../components/values";
 import type { Child, Html } from "../../html";
 
-const steps = ["Problem", "Restore point", "Keys", "Preview", "Result"] as const;
+const steps = {
+  restore: ["Problem", "Restore point", "Keys", "Preview", "Result"],
+  undelete: ["Problem", "Deletion", "Preview", "Result"],
+} as const;
+type Flow = keyof typeof steps;
 
 export function Screen({
+  of = "restore",
   step,
   commands = [],
   children,
 }: {
-  readonly step: (typeof steps)[number];
+  readonly of?: Flow;
+  readonly step: (typeof steps)[Flow][number];
   readonly commands?: readonly Command[];
   readonly children?: Child;
 }): Html {
   return (
     <div class="restore">
       <ol class="restore-steps" aria-label="Steps of a restore">
-        {steps.map((text) => (
+        {steps[of].map((text) => (
           <li aria-current={text === step ? "step" : undefined}>
             <span>{text}</span>
           </li>

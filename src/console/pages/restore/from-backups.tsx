@@ -24,7 +24,6 @@ import { IdentityField } from "../identity-field";
 import { base64Url, parameter } from "../keys/list-url";
 import { flagText } from "./commands";
 import { sourceHref } from "./common";
-import { recentDeletions } from "./deletions";
 import { type SourceForm, StepButtons } from "./flow";
 
 /** The values of a rejected form and its error, for showing it again. */
@@ -69,10 +68,7 @@ export async function archiveSource(
   const isInvalid = rejected !== undefined || (from !== undefined && errorOf(listing) !== undefined);
   const [flags, form] =
     kind === "point"
-      ? [
-          '--to-time "5 min ago"',
-          <PointForm sources={sources} deletions={await recentDeletions(request, asked.prefix)} />,
-        ]
+      ? ['--to-time "5 min ago"', <PointForm {...sources} />]
       : [sources.destination && "--latest", <BackupForm {...sources} />];
   return { form, command: flags && [flags, ...flagText("from", from)].join(" "), isInvalid };
 }
@@ -88,7 +84,7 @@ function problemsOf({ rejected, listing }: Sources) {
   };
 }
 
-function PointForm({ sources, deletions }: { readonly sources: Sources; readonly deletions: Html }): Html {
+function PointForm(sources: Sources): Html {
   const { request, prefix, from, scheduled, rejected } = sources;
   const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
   const listing = listingOf(sources.listing);
@@ -158,7 +154,10 @@ function PointForm({ sources, deletions }: { readonly sources: Sources; readonly
         </Disclosure>
         <StepButtons back={sourceHref(prefix)} />
       </Form>
-      {deletions}
+      <p class="muted">
+        If keys were deleted and you do not know when,{" "}
+        <a href={sourceHref(prefix, "deletion")}>find the deletion</a>.
+      </p>
       <Disclosure summary="Restorable time ranges" open={problem !== undefined} class="section">
         <p class="lead muted">
           {`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} `}

@@ -3,6 +3,9 @@
 import type { JobView } from "../../../service/jobs";
 import type { Copied, CopyResult } from "../../../service/restore/copy-back";
 import type { Restored } from "../../../service/restore/restores";
+import type { UndeleteResult } from "../../../service/undelete/report";
+import { targetText } from "../../../service/undelete/target";
+import { undeleteJobKind } from "../../../service/undelete/undeletes";
 import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -15,8 +18,10 @@ import { address } from "../../query";
 import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter, prefixOf } from "../keys/list-url";
 import { forRoot, previewHref, previewOf, sourceHref, sourceText } from "./common";
+import { targetOf } from "./deletion-search";
 import { Screen } from "./flow";
 import { PreviousState, undoable, UndoForm } from "./previous-state";
+import { Undeleted } from "./undelete-result";
 
 const words: Readonly<Record<string, { readonly title: string; readonly failed: string }>> = {
   "open snapshot": {
@@ -28,6 +33,10 @@ const words: Readonly<Record<string, { readonly title: string; readonly failed: 
     failed: "The restore stopped. Some keys may have been written; run it again to restore the rest",
   },
   restore: { title: "Restore of the whole store", failed: "The restore failed" },
+  [undeleteJobKind]: {
+    title: "Undelete",
+    failed: "The undelete stopped. Some keys may have been recreated; run it again to recreate the rest",
+  },
 };
 
 export const progressPage: Page = {
@@ -44,14 +53,19 @@ export const progressPage: Page = {
         fix: "Start again on the Restore page.",
       });
     const { kind } = preview.origin;
+    const isUndelete = kind === "deletion";
+    if (isUndelete && job.id === preview.job) return searchContent(request, job);
     const back = sourceHref(
       prefixOf(query),
       kind === "history" ? "point" : kind === "undo" ? undefined : kind,
     );
     return {
-      title: said.title,
+      title: isUndelete ? `${said.title} of ${targetText(targetOf(preview))}` : said.title,
       body: (
-        <Screen step={job.id === preview.job ? "Restore point" : "Result"}>
+        <Screen
+          of={isUndelete ? "undelete" : "restore"}
+          step={job.id === preview.job ? "Restore point" : "Result"}
+        >
           <UndoForm request={request} />
           <Live id="job" as="div" still>
             <div class="job stack" data-state={job.state}>
@@ -65,32 +79,72 @@ export const progressPage: Page = {
                   <NoticeBox tone="bad" title={said.failed} role="alert">
                     <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
                   </NoticeBox>
-                  <LinkButton href={back} icon="arrow-left">
-                    Choose another restore point
+                  <LinkButton href={isUndelete ? previewHref(preview) : back} icon="arrow-left">
+                    {isUndelete ? "Back to the preview" : "Choose another restore point"}
                   </LinkButton>
                 </>
               )}
             </div>
           </Live>
-          {job.state === "running" && (
-            <div class="actions while-running">
-              <span class="without-script">
-                <LinkButton href={request.target} icon="refresh-cw">
-                  Reload
-                </LinkButton>
-              </span>
-              <Form request={request} action={`/restore/${preview.id}/cancel`} class="bare">
-                <Button name="job" value={job.id}>
-                  Cancel
-                </Button>
-              </Form>
-            </div>
-          )}
+          <RunningActions request={request} job={job} reloadHref={request.target} />
         </Screen>
       ),
     };
   },
 };
+
+/** Live content cannot contain a form, so a failed search also continues on the next page, which shows the reason. */
+function searchContent(request: PageRequest, job: JobView): PageContent {
+  const preview = previewOf(request);
+  const next = { done: "Continue", failed: "Show why the search failed", canceled: "Change the search" };
+  return {
+    title: `Search for the deletion of ${targetText(targetOf(preview))}`,
+    body: (
+      <Screen of="undelete" step="Deletion">
+        <Live id="job" as="div" still>
+          <div class="job stack" data-state={job.state}>
+            {job.state === "running" ? (
+              <>
+                <p>A search of the backups can take minutes. It changes nothing.</p>
+                <Running job={job} nowMs={request.nowMs} />
+              </>
+            ) : (
+              <p data-next-page>
+                <LinkButton href={previewHref(preview)} kind="primary">
+                  {next[job.state]}
+                </LinkButton>
+              </p>
+            )}
+          </div>
+        </Live>
+        <RunningActions request={request} job={job} reloadHref={previewHref(preview)} />
+      </Screen>
+    ),
+  };
+}
+
+function RunningActions(props: {
+  readonly request: PageRequest;
+  readonly job: JobView;
+  readonly reloadHref: string;
+}): Html {
+  const { request, job, reloadHref } = props;
+  if (job.state !== "running") return <></>;
+  return (
+    <div class="actions while-running">
+      <span class="without-script">
+        <LinkButton href={reloadHref} icon="refresh-cw">
+          Reload
+        </LinkButton>
+      </span>
+      <Form request={request} action={`/restore/${previewOf(request).id}/cancel`} class="bare">
+        <Button name="job" value={job.id}>
+          Cancel
+        </Button>
+      </Form>
+    </div>
+  );
+}
 
 function Done({ request, job }: { readonly request: PageRequest; readonly job: JobView }): Html {
   const preview = previewOf(request);
@@ -109,6 +163,8 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
       </NoticeBox>
     );
   }
+  if (job.kind === undeleteJobKind)
+    return <Undeleted preview={preview} result={job.result as UndeleteResult} />;
   if (job.kind === "copy back") {
     const result = job.result as CopyResult;
     const changes = { ...here, from: result.revisionBefore, to: result.revisionAfter };

@@ -1,0 +1,194 @@
+/** @jsxImportSource #console */
+/** The preview of an undelete, and the action that recreates the missing keys. */
+import type { Answer } from "../../../api/http/answer";
+import { plural } from "../../../base/text/format";
+import { listedKeysMax } from "../../../service/restore/key-groups";
+import type { Deletion, PlanReport } from "../../../service/undelete/report";
+import { targetText } from "../../../service/undelete/target";
+import { NoticeBox } from "../../components/boxes";
+import { Button, LinkButton } from "../../components/button";
+import { Form } from "../../components/form";
+import { Bytes, type Command, Commands, ExactTime, Fact, Facts } from "../../components/values";
+import { WriterName } from "../../components/writer";
+import type { Html } from "../../html";
+import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { commands, curlJson } from "../keys/commands";
+import { deletionsHref, forRoot, previewHref, previewOf, seeOther, sentenceOf } from "./common";
+import { deletionContent } from "./deletion-form";
+import { intoFlag, previewCommand, searchOf, targetOf } from "./deletion-search";
+import { EffectSection, KeyList } from "./effects";
+import { Screen, StepButtons } from "./flow";
+import { bytesOfKey, RemarkList } from "./undelete-result";
+
+function undeleteCommands(request: PageRequest): Command[] {
+  const preview = previewOf(request);
+  return commands(
+    previewCommand(request, preview, "--yes"),
+    curlJson(request.origin, "POST", `/previews/${preview.id}/undelete`, {}),
+  );
+}
+
+/** Leads to the progress while the search runs, and shows the form again if it has failed. */
+export const undeletePage: Page = {
+  ...forRoot,
+  path: "/restore/:id/undelete",
+  async render(request): Promise<PageContent | Answer> {
+    const { services, call } = request;
+    const preview = previewOf(request);
+    if (preview.origin.kind !== "deletion") return seeOther(previewHref(preview));
+    if (preview.error !== undefined) {
+      const isCanceled = services.jobs.get(preview.job)?.state === "canceled";
+      return deletionContent(request, searchOf(preview), { text: preview.error, isCanceled });
+    }
+    if (preview.facts === undefined) return seeOther(previewHref(preview, "/progress"));
+    const { deletion, ...plan } = await services.undeletes.preview(preview.id, listedKeysMax, call);
+    const into = intoFlag(request);
+    return {
+      title: `Preview: undelete ${targetText(deletion.target)}`,
+      body: (
+        <Screen of="undelete" step="Preview" commands={into === undefined ? undeleteCommands(request) : []}>
+          <div class="stack">
+            {into !== undefined ? (
+              <StandbyNotice command={previewCommand(request, preview, into)} />
+            ) : (
+              plan.rejection !== undefined && (
+                <NoticeBox tone="bad" title="The keys cannot be recreated now">
+                  <p>{sentenceOf(plan.rejection)}</p>
+                  <div class="actions">
+                    <LinkButton href={previewHref(preview)} icon="refresh-cw">
+                      Check again
+                    </LinkButton>
+                  </div>
+                </NoticeBox>
+              )
+            )}
+            {preview.warnings?.map((warning) => (
+              <NoticeBox tone="warn" title="Warning">
+                <p>{sentenceOf(warning)}</p>
+              </NoticeBox>
+            ))}
+            <DeletionFacts of={deletion} source={preview.source} nowMs={request.nowMs} />
+            <Plan of={plan} />
+          </div>
+          <Form request={request} action={`/restore/${preview.id}/undelete`} class="decide">
+            <StepButtons back={deletionsHref}>
+              <Button
+                kind="primary"
+                reason={
+                  plan.rejection ?? (plan.counts.create === 0 ? "There is nothing to recreate" : undefined)
+                }
+              >
+                {`Recreate ${plural(plan.counts.create, "key")}`}
+              </Button>
+            </StepButtons>
+          </Form>
+        </Screen>
+      ),
+    };
+  },
+};
+
+function StandbyNotice({ command }: { readonly command: Command | undefined }): Html {
+  return (
+    <>
+      <NoticeBox tone="muted" title="This cluster is a read-only standby">
+        <p>
+          The console cannot write to its source, but <code>keelson undelete --into</code> can. That command
+          has its own preview, which shows the keys that are missing there.
+        </p>
+      </NoticeBox>
+      <Commands title="To recreate the keys in the source" of={[command]} />
+    </>
+  );
+}
+
+function DeletionFacts(props: {
+  readonly of: Deletion;
+  readonly source: string;
+  readonly nowMs: number;
+}): Html {
+  const { revision, timeMs, writer } = props.of;
+  return (
+    <Facts class="compact">
+      <Fact label="Source">{props.source}</Fact>
+      <Fact label="Keys as of revision">{revision}</Fact>
+      {timeMs !== undefined && (
+        <Fact label="Deletion began">
+          <ExactTime atMs={timeMs} nowMs={props.nowMs} />
+        </Fact>
+      )}
+      {(timeMs ?? writer) !== undefined && (
+        <Fact label="Writer">
+          <WriterName writer={writer} />
+        </Fact>
+      )}
+    </Facts>
+  );
+}
+
+function Plan({ of: { counts, create, skipped, cautions, notes } }: { readonly of: PlanReport }): Html {
+  return (
+    <div class="restore-effects">
+      {counts.create > 0 && (
+        <EffectSection
+          verb="Recreate"
+          title={`Recreate ${plural(counts.create, "key")}`}
+          icon="plus"
+          help="Deleted, and still missing"
+        >
+          <KeyList
+            count={counts.create}
+            first={create.map((key) => (
+              <Bytes of={bytesOfKey(key)} />
+            ))}
+          />
+        </EffectSection>
+      )}
+      {counts.skipped > 0 && (
+        <EffectSection
+          verb="Skip"
+          title={`Skip ${plural(counts.skipped, "key")}`}
+          icon="minus"
+          help="Missing, but cannot be recreated"
+        >
+          <RemarkList of={skipped} count={counts.skipped} />
+        </EffectSection>
+      )}
+      {counts.cautions > 0 && (
+        <EffectSection
+          title={plural(counts.cautions, "caution")}
+          icon="triangle-alert"
+          help="Recreated, but not as before"
+        >
+          <RemarkList of={cautions} count={counts.cautions} />
+        </EffectSection>
+      )}
+      <div class="muted">
+        <p>
+          {counts.create === 0 && "There is nothing to recreate. "}
+          {`Already present: ${plural(counts.existing, "key")}.`}
+          {counts.leftOut > 0 && ` Left out: ${plural(counts.leftOut, "key")}.`}
+        </p>
+        {notes.map((note) => (
+          <p>{note}</p>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+export const undeleteKeys: Action = {
+  ...forRoot,
+  path: "/restore/:id/undelete",
+  changes: "keys",
+  async run(request): Promise<Outcome> {
+    const preview = previewOf(request);
+    const job = await request.services.undeletes.undelete(preview.id, request.call);
+    return {
+      kind: "done",
+      to: previewHref(preview, "/progress", { job: job.id }),
+      summary: `Started undeleting ${targetText(targetOf(preview))} from ${preview.source}`,
+      command: undeleteCommands(request)[0]!.text,
+    };
+  },
+};

@@ -1,0 +1,290 @@
+/** Finding and undoing deletions in the console, in a browser and over plain HTTP. */
+import { afterAll, afterEach, beforeAll, beforeEach, expect, mock, spyOn, test } from "bun:test";
+import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { Backups } from "../../src/service/backups/backups";
+import { Undeletes } from "../../src/service/undelete/undeletes";
+import { untilCaughtUp } from "../compat/standby/support";
+import { RestHarness } from "../rest/harness";
+import { shell } from "../terminal/programs";
+import { setSchedule, untilBackedUp } from "../tools/backups";
+import { RestoreClient } from "../tools/restores";
+import { scratchDir, startKeelson } from "../tools/server";
+import { accessFindings, TestBrowser } from "./browser";
+import { compactAll, loseNamespace, putObject, remove, takeAddress } from "./deleting";
+import { clickThrough, visit } from "./navigation";
+import { follow, send } from "./signing-in";
+import { type Visited, Visitor } from "./visitor";
+
+const listPath = "/ui/restore?source=deletion";
+const findPath = "/ui/restore/find";
+let browser: TestBrowser;
+let member: RestHarness;
+let api: RestoreClient;
+let visitor: Visitor;
+
+beforeAll(async () => void (browser = await TestBrowser.launch()));
+afterAll(() => browser.close());
+beforeEach(async () => {
+  member = await RestHarness.start();
+  [api, visitor] = [new RestoreClient(member.url), new Visitor(member.url)];
+});
+afterEach(async () => {
+  mock.restore();
+  await member.stop();
+});
+
+const list = () => visitor.get(`${listPath}&wait`);
+const rowsOf = ({ forms }: Visited) => forms.filter(({ action }) => action === findPath).slice(1);
+const fieldsOf = (page: Visited) => Object.fromEntries(page.form(findPath).fields);
+
+/** Waits for the search, and follows the link to its preview or its failure. */
+async function afterSearch(started: Visited): Promise<Visited> {
+  if (started.status !== 200) return started;
+  return visitor.get((await visitor.ended(started)).links.find((link) => link.endsWith("/undelete"))!);
+}
+
+async function search(fields: Record<string, string>, from?: Visited): Promise<Visited> {
+  return afterSearch(await visitor.submit((from ?? (await list())).form(findPath), fields));
+}
+
+const confirm = async (preview: Visited) => visitor.ended(await visitor.submit(preview.form(preview.url)));
+
+async function scheduleBackups(more = {}): Promise<void> {
+  await setSchedule(member.url, { when: "daily", to: [scratchDir("backups")], logInterval: "1s", ...more });
+  await untilBackedUp(member.url);
+}
+
+test("a namespace is undeleted from the list of recent deletions", async () => {
+  await loseNamespace(api, "shop");
+  await takeAddress(api);
+  const page = await browser.page([member.url]);
+  await visit(page, `${member.url}/ui/restore`);
+  await follow(page, "Keys or a Kubernetes namespace were deleted");
+  await page.locator("#deletions table").waitFor();
+  expect(await page.locator("#deletions tbody tr").allInnerTexts()).toEqual([
+    expect.stringMatching(/^namespace shop\s+\d\s+[\d:]{8} UTC\s+127\.0\.0\.1\s+Preview\s*$/),
+  ]);
+  expect(await accessFindings(page)).toEqual([]);
+  await send(page, "Preview");
+  await page.getByRole("heading", { name: "Preview: undelete namespace shop" }).waitFor();
+  const sections = await page.locator(".restore-effects section").all();
+  expect(await Promise.all(sections.map((one) => one.locator("h2, li").allTextContents()))).toEqual([
+    [
+      "Recreate 3 keys",
+      "/registry/configmaps/shop/settings",
+      "/registry/jobs/shop/import",
+      "/registry/namespaces/shop",
+    ],
+    ["Skip 1 key", expect.stringMatching(/specs\/shop\/web: its .*10\.96\.0\.7 now belongs to .*proxy/)],
+    ["1 caution", "/registry/jobs/shop/import: the Job had not finished, and will run again"],
+  ]);
+  expect(await page.innerText("main")).toMatch(
+    /retained history, revision 6.*Deletion began.*127\.0\.0\.1.*Left out: 1 key/s,
+  );
+  expect(await accessFindings(page)).toEqual([]);
+  expect(await api.values("/registry/namespaces/")).toEqual({});
+  await send(page, "Recreate 3 keys");
+  await page.getByText("3 keys recreated").waitFor();
+  expect(await page.innerText("main")).toMatch(/Skipped 1 key:\s+\/registry\/services\/specs\/shop\/web/);
+  expect(Object.keys(await api.values("/registry/"))).toHaveLength(4);
+  await follow(page, "Compare again");
+  expect(await page.getByRole("button", { name: "Recreate 0 keys" }).isDisabled()).toBe(true);
+  expect(browser.incidents.found).toEqual([]);
+  await page.context().close();
+});
+
+test("last night's namespace is found by name in encrypted backups, after a canceled and a failed search", async () => {
+  const { text, recipient } = generateIdentity();
+  const secret = text.split("\n")[2]!;
+  await scheduleBackups({ recipients: [recipient] });
+  await loseNamespace(api, "shop");
+  await compactAll(api);
+  const page = await browser.page([member.url]);
+  await visit(page, `${member.url}${listPath}&wait`);
+  expect(await page.innerText("#deletions")).toMatch(
+    /only the retained history, since 20\S+ \S+ UTC, revision \d+/,
+  );
+  const typed = () => Promise.all(["#name", "#since", "#identity"].map((id) => page.inputValue(id)));
+
+  const held = Promise.withResolvers<never>();
+  spyOn(Backups.prototype, "prepareSearch").mockReturnValueOnce(held.promise);
+  await page.getByLabel("Identity").fill(secret);
+  await page.getByText("More options").click();
+  await send(page, "Find deletion", { Name: "shop", "Search period": "7d" });
+  await page.locator(".job .meter").waitFor();
+  await send(page, "Cancel");
+  held.reject(new Error("canceled"));
+  await page.getByText("The search was canceled").waitFor();
+  expect(await typed()).toEqual(["shop", "7d", ""]);
+  expect(await page.content()).not.toContain(secret);
+
+  await send(page, "Find deletion");
+  await page.getByText('pass the matching private key with the field "Identity"').waitFor();
+  expect(await typed()).toEqual(["shop", "7d", ""]);
+  expect(await accessFindings(page)).toEqual([]);
+  await page.getByLabel("Identity").fill(secret);
+  await send(page, "Find deletion");
+  await page.getByRole("heading", { name: "Preview: undelete" }).waitFor();
+  expect(await page.content()).not.toContain(secret);
+  expect(await page.locator(".command code").first().textContent()).toContain("--identity key.txt");
+  await send(page, "Recreate 4 keys");
+  await page.getByText("4 keys recreated").waitFor();
+  expect(Object.keys(await api.values("/registry/"))).toHaveLength(4);
+  await page.context().close();
+});
+
+test("a slow list does not delay its page, with or without scripts", async () => {
+  await api.put({ gone: "1" });
+  await remove(api, "gone");
+  const listNow = Undeletes.prototype.list;
+  const slow = spyOn(Undeletes.prototype, "list");
+  await visitor.get("/ui/restore");
+  expect(slow).not.toHaveBeenCalled();
+  for (const scripts of [true, false]) {
+    slow.mockImplementationOnce((_rowsMax, call) => new Promise((_, reject) => call.onCancel(reject)));
+    const released = Promise.withResolvers<void>();
+    slow.mockImplementationOnce(function (this: Undeletes, ...given) {
+      return released.promise.then(() => listNow.apply(this, given));
+    });
+    const page = await browser.page([member.url], { scripts });
+    await page.goto(member.url + listPath);
+    await page.getByLabel("Name").fill("typed");
+    expect(await page.locator("#deletions table").count()).toBe(0);
+    released.resolve();
+    if (!scripts) await clickThrough(page.getByRole("link", { name: "List the recent deletions" }));
+    await page.getByRole("rowheader", { name: "key gone" }).waitFor();
+    if (scripts) expect(await page.getByLabel("Name").inputValue()).toBe("typed");
+    await page.context().close();
+  }
+});
+
+test("a row selects its own deletion, and the command of its preview does the same", async () => {
+  for (const value of ["first", "second"]) {
+    await api.put({ "it's/<b>a": value, "it's/b": value });
+    await api.ok("DELETE", "/keys?prefix=it's/");
+  }
+  const [latest, earlier] = rowsOf(await list());
+  const preview = await afterSearch(await visitor.submit(earlier!));
+  expect([preview.title, preview.html.includes("<b>")]).toEqual(["Preview: undelete prefix it's/", false]);
+  expect((await shell(preview.commands[0]!)).code).toBe(0);
+  expect(await api.values("it")).toEqual({ "it's/<b>a": "first", "it's/b": "first" });
+  await remove(api, "it's/b");
+  const pinned = await search({ kind: "prefix", name: "it's/", at: "6" });
+  expect((await confirm(pinned)).text).toContain("1 key recreated Already present: 1 key");
+  expect(await api.values("it")).toEqual({ "it's/<b>a": "first", "it's/b": "second" });
+  expect(Object.fromEntries(latest!.fields)).not.toContainKey("at");
+  expect((await visitor.get("/ui/script")).text).toContain("--to-revision 6 --yes");
+});
+
+test("a binary key is undeleted from its row, and stays in the form if its search fails", async () => {
+  const key = Buffer.from([0xff, 0, 10]).toString("base64url");
+  await api.ok("PUT", `/kv64/${key}`, "value");
+  await api.ok("DELETE", `/kv64/${key}`);
+  const [row] = rowsOf(await list());
+  await confirm(await afterSearch(await visitor.submit(row!)));
+  expect(await (await api.send("GET", `/kv64/${key}`)).text()).toBe("value");
+  await compactAll(api);
+  expect(fieldsOf(await afterSearch(await visitor.submit(row!)))).toMatchObject({ kind: "key", name64: key });
+});
+
+test("an encrypted namespace asks for a time, in its row and after a search", async () => {
+  const keys = ["/registry/secrets/shop/token", "/registry/namespaces/shop"];
+  for (const key of keys.toReversed()) await api.put({ [encodeURIComponent(key)]: "k8s:enc:aescbc:v1:k:x" });
+  await remove(api, ...keys);
+  const failed = await search({ name: "shop" });
+  expect(failed.text).toContain('specify a time before the deletion with the field "Time or revision"');
+  const asking = await visitor.get((await list()).links.find((link) => link.includes("ended="))!);
+  expect(asking.text).toMatch(/Enter a time before the deletion began.* is known: 20/);
+  expect((await confirm(await search({ at: "3" }, asking))).text).toContain("2 keys recreated");
+});
+
+test("a failed search returns the form with its input, and names fields instead of flags", async () => {
+  await scheduleBackups();
+  await loseNamespace(api, "twice");
+  for (const prefix of ["/registry", "/other"]) await putObject(api, `${prefix}/namespaces/twice`);
+  await putObject(api, "/registry/namespaces/stuck");
+  await putObject(api, "/registry/namespaces/stuck", { isTerminating: true });
+  const cases: [Record<string, string>, string | RegExp][] = [
+    [{ name: "" }, "Enter the namespace that was deleted"],
+    [{ name: "app/" }, "For a key or a prefix, change the type"],
+    [{ kind: "key", name: "a", "api-prefix": "/registry" }, "applies only to a namespace"],
+    [{ name: "shop", since: "soon" }, "Enter a duration"],
+    [{ name: "shop", series: "x" }, "8 hexadecimal digits"],
+    [{ name: "shop", at: "999" }, "Revision 999 does not exist yet"],
+    [{ name: "shop", identity: "not-a-key" }, /id="identity-problem"/],
+    [{ name: "stuck" }, "still deleting /registry/namespaces/stuck"],
+    [
+      { name: "twice" },
+      /prefix of one in the field &quot;API server prefix.*<details class="disclosure" open/s,
+    ],
+    [
+      { kind: "key", name: "a --since", from: scratchDir("empty") },
+      /of key a --since was.*increase the field &quot;Search period/,
+    ],
+  ];
+  for (const [fields, reason] of cases) {
+    const page = await search(fields);
+    expect([page.status, page.html]).toEqual([422, expect.stringMatching(reason)]);
+    expect(fieldsOf(page)).toMatchObject({ ...fields, identity: "" });
+  }
+  expect((await search({ name: " twice ", "api-prefix": "/registry" })).title).toStartWith(
+    "Preview: undelete",
+  );
+});
+
+test("a preview shows its warning, and is blocked while Kubernetes deletes its namespace", async () => {
+  const [namespace, key] = ["/registry/namespaces/shop", "/registry/configmaps/shop/web"];
+  for (const one of [namespace, key]) await putObject(api, one);
+  await scheduleBackups({ logInterval: "off" });
+  await remove(api, key);
+  await compactAll(api);
+  await putObject(api, namespace, { isTerminating: true });
+  const preview = await search({ kind: "key", name: key });
+  expect(preview.text).toMatch(
+    /cannot be recreated now Kubernetes is still deleting.*No archived log covers/,
+  );
+  expect(preview.html).toMatch(/ disabled[^>]*>Recreate 1 key/);
+  expect((await confirm(preview)).text).toMatch(/The undelete stopped.*still deleting.*Back to the preview/);
+  expect(await api.values("/registry/configmaps/")).toEqual({});
+});
+
+test("the preview of a deletion leads only to its own page", async () => {
+  await api.put({ gone: "1", kept: "1" });
+  await remove(api, "gone");
+  const { id, job } = await api.ok<{ id: string; job: string }>("POST", "/deletion-previews", {
+    key: "gone",
+  });
+  await api.resultOf(job);
+  const path = `/ui/restore/${id}`;
+  const start = await visitor.get("/ui/restore");
+  expect([start.text, start.links]).toEqual([
+    expect.stringContaining("Undelete key gone"),
+    expect.arrayContaining([`${path}/undelete`]),
+  ]);
+  expect((await visitor.get(path)).title).toBe("Preview: undelete key gone");
+  for (const page of ["/copy?newer=delete", "/replace", "/key?k=gone", "/value?k=gone"])
+    expect((await visitor.get(path + page)).text).toContain("only the keys of a deletion");
+  const other = (await api.open({ at: "2" })).replace("/previews", "/ui/restore");
+  expect((await visitor.get(`${other}/undelete`)).url).toBe(other);
+});
+
+test("a standby shows the preview with the command for its source, and writes nothing", async () => {
+  const standby = await startKeelson({ flags: [`--standby-of=${member.url}`], readyWhen: "serving" });
+  try {
+    await untilCaughtUp(standby);
+    await loseNamespace(api, "shop");
+    await untilCaughtUp(standby);
+    visitor = new Visitor(standby.url);
+    const [row] = rowsOf(await list());
+    const preview = await afterSearch(await visitor.submit(row!));
+    expect(preview.text).toMatch(/read-only standby.*Recreate 4 keys/);
+    expect(preview.commands).toEqual([
+      `keelson undelete --namespace shop --to-revision 6 --into ${member.url} --endpoints ${standby.url}`,
+    ]);
+    expect(preview.forms.map(({ action }) => action)).not.toContain(preview.url);
+    expect((await visitor.submit(row!, {}, preview.url)).text).toContain("read-only standby");
+    expect(await api.values("/registry/")).toEqual({});
+  } finally {
+    await standby.kill();
+  }
+});
