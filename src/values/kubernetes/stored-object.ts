@@ -1,9 +1,9 @@
 /** Reads the identity and the owners of a stored object. This is much cheaper than decoding all of it. */
 import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { attempt } from "../../base/attempt";
-import { emptyBytes, toBinaryString } from "../../base/bytes";
+import { toBinaryString } from "../../base/bytes";
 import { isRecord } from "../field-diff";
-import { decodeCbor } from "./cbor";
+import { decodeCborMembers } from "./cbor-members";
 import { prefixOfDefinition, prefixOfNamespace, prefixOfObject } from "./key-paths";
 import { cborStart } from "./object";
 
@@ -41,17 +41,18 @@ const protobufStart = "k8s\0";
 const encryptedStart = "k8s:enc:";
 /** Any client can store a fake object. This bounds the work for one message. */
 const fieldsMax = 20_000;
+const identifyingMembers = ["apiVersion", "kind", "metadata"];
 
 /** Returns undefined unless an API server has stored `value` under `key`, which is a binary string. */
 export function storedObjectOf(key: string, value: Uint8Array): StoredObject | undefined {
   const start = toBinaryString(value.subarray(0, encryptedStart.length));
   if (start === encryptedStart) return encryptedObjectOf(key);
   const metadata = attempt(() => {
-    if (start.startsWith(protobufStart)) return protobufMetadata(value.subarray(protobufStart.length));
-    if (start.startsWith(cborStart)) return decodedMetadata(decodeCbor(value));
+    if (start.startsWith(protobufStart)) return protobufMetadata(value);
+    if (start.startsWith(cborStart)) return decodedMetadata(decodeCborMembers(value, identifyingMembers));
     const bytes = bufferOf(value);
     const mayBeObject = start.startsWith('{"') && bytes.includes('"uid":"');
-    return mayBeObject ? decodedMetadata(JSON.parse(bytes.toString())) : undefined;
+    return mayBeObject ? decodedMetadata(parseJsonHead(bytes)) : undefined;
   });
   if (metadata === undefined || metadata.uid === "" || metadata.kind === "") return undefined;
   const { apiVersion, kind, name, namespace, uid, owners, isTerminating } = metadata;
@@ -77,55 +78,95 @@ function encryptedObjectOf(key: string): StoredObject {
 
 const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
-/** The fields of one protobuf message, by number. A varint is kept only as whether it is non-zero. */
+/** Kubernetes writes `spec` after the metadata, and parsing a large one would block the event loop. */
+function parseJsonHead(bytes: Buffer): unknown {
+  const end = bytes.indexOf(',"spec":');
+  // If this `spec` is nested in another member, the text before it does not parse.
+  const head: unknown = end < 0 ? undefined : attempt(() => JSON.parse(`${bytes.toString("utf8", 0, end)}}`));
+  const isComplete = isRecord(head) && identifyingMembers.every((name) => name in head);
+  return isComplete ? head : JSON.parse(bytes.toString());
+}
+
+/** Where the value of a field is. For a varint, that is the varint itself. */
+interface Span {
+  readonly number: number;
+  readonly start: number;
+  readonly end: number;
+}
+
+const noSpan: Span = { number: 0, start: 0, end: 0 };
+
+/** The fields of one protobuf message. Nested messages share the reader, because views of the bytes are costly. */
 class Fields {
-  readonly #values: (Uint8Array | boolean)[][] = [];
+  readonly #spans: Span[] = [];
 
   /** Stops at the first field above `lastNumber`. Kubernetes writes fields in the order of their numbers. */
-  constructor(message: Uint8Array, lastNumber: number) {
-    const reader = new BinaryReader(message);
-    for (let count = 0; reader.pos < reader.len && count < fieldsMax; count++) {
-      const [number, wire] = reader.tag();
+  constructor(
+    private readonly bytes: Buffer,
+    private readonly reader: BinaryReader,
+    message: Span,
+    lastNumber: number,
+  ) {
+    for (reader.pos = message.start; reader.pos < message.end && this.#spans.length < fieldsMax;) {
+      const tag = reader.uint32();
+      const number = tag >>> 3;
+      const wire: WireType = tag & 7;
       if (number > lastNumber) return;
       if (wire !== WireType.LengthDelimited && wire !== WireType.Varint)
         throw new Error("unexpected wire type");
-      (this.#values[number] ??= []).push(wire === WireType.Varint ? reader.bool() : reader.bytes());
+      const length = wire === WireType.Varint ? 0 : reader.uint32();
+      const start = reader.pos;
+      if (wire === WireType.Varint) reader.skip(wire);
+      else reader.pos += length;
+      if (reader.pos > message.end) throw new Error("unexpected end of data");
+      this.#spans.push({ number, start, end: reader.pos });
     }
   }
 
-  all(number: number): Uint8Array[] {
-    return (this.#values[number] ?? []).filter((value) => typeof value !== "boolean");
+  #last(number: number): Span {
+    return this.#spans.findLast((span) => span.number === number) ?? noSpan;
   }
 
-  bytes(number: number): Uint8Array {
-    return this.all(number).at(-1) ?? emptyBytes;
+  message(number: number, lastNumber: number): Fields {
+    return new Fields(this.bytes, this.reader, this.#last(number), lastNumber);
+  }
+
+  messages(number: number, lastNumber: number): Fields[] {
+    return this.#spans
+      .filter((span) => span.number === number)
+      .map((span) => new Fields(this.bytes, this.reader, span, lastNumber));
   }
 
   text(number: number): string {
-    return toBinaryString(this.bytes(number));
+    const { start, end } = this.#last(number);
+    return this.bytes.toString("latin1", start, end);
   }
 
-  isTrue(number: number): boolean {
-    return this.#values[number]?.at(-1) === true;
+  /** Whether the field is true, or a message with content. */
+  isSet(number: number): boolean {
+    const { start, end } = this.#last(number);
+    return end > start && this.bytes[start] !== 0;
   }
 }
 
 /** The field numbers are those of `runtime.Unknown`, `TypeMeta`, `ObjectMeta` and `OwnerReference`. */
-function protobufMetadata(message: Uint8Array): Metadata {
-  const envelope = new Fields(message, 2);
-  const typeMeta = new Fields(envelope.bytes(1), 2);
-  const objectMeta = new Fields(new Fields(envelope.bytes(2), 1).bytes(1), 13);
+function protobufMetadata(value: Uint8Array): Metadata {
+  const whole = { number: 0, start: protobufStart.length, end: value.length };
+  const envelope = new Fields(bufferOf(value), new BinaryReader(value), whole, 2);
+  const typeMeta = envelope.message(1, 2);
+  const objectMeta = envelope.message(2, 1).message(1, 13);
   return {
     apiVersion: typeMeta.text(1),
     kind: typeMeta.text(2),
     name: objectMeta.text(1),
     namespace: objectMeta.text(3),
     uid: objectMeta.text(5),
-    isTerminating: objectMeta.bytes(9).length > 0,
-    owners: objectMeta.all(13).map((bytes) => {
-      const reference = new Fields(bytes, 6);
-      return { name: reference.text(3), uid: reference.text(4), isController: reference.isTrue(6) };
-    }),
+    isTerminating: objectMeta.isSet(9),
+    owners: objectMeta.messages(13, 6).map((reference) => ({
+      name: reference.text(3),
+      uid: reference.text(4),
+      isController: reference.isSet(6),
+    })),
   };
 }
 
