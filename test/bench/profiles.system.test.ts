@@ -63,3 +63,9 @@ test("ctl get and the comparison with the last JIT release yield figures for bot
   expect(results).toHaveLength(4);
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
 });
+
+test("the undelete profile restores from the history, from backups and from the log archive", async () => {
+  const results = await bench("--profile undelete --only keelson");
+  expect(results).toHaveLength(27);
+  expect(titlesWithout(results, "ours")).toEqual([]);
+});

@@ -15,6 +15,7 @@ import { snapshotScenarios } from "./snapshot-scenarios";
 import type { Scenario } from "./scenario";
 import { standbyCostScenario } from "./standby-cost-scenario";
 import { standbyScenario } from "./standby-scenario";
+import { undeleteScenarios } from "./undelete/scenarios";
 
 export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
@@ -26,5 +27,6 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "large-store": [largeStoreScenario, manyLeasesScenario],
   encryption: encryptionScenarios,
   "noisy-neighbour": noisyNeighbourScenarios,
+  undelete: undeleteScenarios,
 };
 export const scenarios = Object.values(profiles).flat();

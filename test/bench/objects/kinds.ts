@@ -18,13 +18,13 @@ function varint(value: number): string {
     ? String.fromCharCode(value)
     : String.fromCharCode(128 | (value & 127)) + varint(value >> 7);
 }
-const integer = (number: number, value: number): string => varint(number << 3) + varint(value);
-function field(number: number, ...parts: string[]): string {
+export const integer = (number: number, value: number): string => varint(number << 3) + varint(value);
+export function field(number: number, ...parts: string[]): string {
   const content = parts.join("");
   return varint((number << 3) | 2) + varint(content.length) + content;
 }
 /** Fields 1, 2, and so on. */
-const fields = (...contents: string[]): string =>
+export const fields = (...contents: string[]): string =>
   contents.map((content, at) => field(at + 1, content)).join("");
 const repeated = (number: number, items: readonly string[]): string =>
   items.map((item) => field(number, item)).join("");
