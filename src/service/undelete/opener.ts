@@ -119,7 +119,7 @@ export class Opener {
   }
 
   async *#archivedEvidence(given: string, start: Instant): AsyncGenerator<Evidence> {
-    const { member, backups } = this.parts;
+    const { backups } = this.parts;
     const { target, identities, series } = this.wanted;
     // The search may take minutes, and must not hold up compaction.
     this.#history[Symbol.dispose]();
