@@ -2,15 +2,17 @@
 import { fromBinaryString } from "../../base/bytes";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { stages } from "../../values/kubernetes/undelete-rules";
-import { type Tally, type Write, writeAll } from "../kv/batches";
+import { type Tally, txnOf, type Write, writeAll } from "../kv/batches";
 import type { Version } from "./key-source";
 import type { UndeletePlan } from "./plan";
 
 /**
- * How long API servers get to start serving a restored definition. Until they do, they tell the garbage collector that
- * its resources do not exist, and it would delete their dependents again.
+ * How long API servers get to start serving a restored definition, and the garbage collector to see a restored owner.
+ * Until then, it would delete the dependents again.
  */
-const definitionSettleMs = 1_000;
+const settleMs = 1_000;
+/** The garbage collector looks for new kinds every 30 seconds, and retries a failed watch after up to 60. */
+const rewatchMs = 65_000;
 
 export interface PlanWriter {
   /** Yields the old versions of `keys`, in that order. */
@@ -30,11 +32,25 @@ export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: T
     for await (const { key, value, lease } of writer.read(keys))
       yield { key: fromBinaryString(key), value, lease, base: 0n };
   }
-  let mustSettle = false;
+  let previous: number | undefined;
   for (const [stage, keys] of plan.stages.entries()) {
     if (keys.length === 0) continue;
-    if (mustSettle) await Bun.sleep(definitionSettleMs);
+    await pause(pauseMsBetween(previous, stage), writer);
     await writeAll(writesOf(keys), writer.commit, tally, writer.progress, writer.oversized);
-    mustSettle = stage === stages.definitions;
+    previous = stage;
+  }
+}
+
+function pauseMsBetween(previous: number | undefined, stage: number): number {
+  if (stage === stages.ofUnwatchedOwners) return rewatchMs;
+  if (previous === undefined) return 0;
+  return previous === stages.definitions || stage >= stages.ofClusterOwners ? settleMs : 0;
+}
+
+async function pause(durationMs: number, writer: PlanWriter): Promise<void> {
+  for (let leftMs = durationMs; leftMs > 0; leftMs -= settleMs) {
+    // An empty transaction changes nothing, but fails once the undelete is canceled.
+    if (leftMs < durationMs) await writer.commit(txnOf([]));
+    await Bun.sleep(settleMs);
   }
 }

@@ -12,6 +12,8 @@ const transientTypes = new Set([
   "IPAddress.networking.k8s.io",
   "CertificateSigningRequest.certificates.k8s.io",
   "VolumeAttachment.storage.k8s.io",
+  // The API server deletes one with the last definition of a group, and creates it again when that returns.
+  "APIService.apiregistration.k8s.io",
 ]);
 
 export const hasController = ({ owners }: StoredObject): boolean => owners.some((one) => one.isController);

@@ -14,6 +14,8 @@ export interface Described {
   readonly key: string;
   readonly object: StoredObject | undefined;
   readonly details: Details | undefined;
+  /** True for an owner or a container that is not part of the deletion. */
+  readonly isContext?: boolean;
 }
 
 /** What the rules may ask about other keys. */
@@ -33,8 +35,25 @@ export interface Surroundings {
 export type Outcome =
   { readonly kind: "create" | "left-out" } | { readonly kind: "skipped"; readonly reason: string };
 
-/** Keys are written in the order of these numbers. */
-export const stages = { customResources: 0, definitions: 1, others: 2, encrypted: 3, namespaces: 4 } as const;
+/**
+ * Keys are written in the order of these numbers. The last three stages are for the dependents of cluster-scoped owners.
+ * If the garbage collector sees those in two namespaces before it sees their owner, it looks the owner up in its cache
+ * of deleted UIDs, and deletes them again.
+ */
+export const stages = {
+  customResources: 0,
+  definitions: 1,
+  others: 2,
+  encrypted: 3,
+  /** An owner that is not known by its UID may be among the encrypted objects. */
+  ofUnknownOwners: 4,
+  namespaces: 5,
+  ofClusterOwners: 6,
+  /** The owner's definition was deleted too, so the garbage collector does not watch its kind yet. */
+  ofUnwatchedOwners: 7,
+  /** The owner itself, or its definition, is in one of the two previous stages. */
+  ofLateOwners: 8,
+} as const;
 
 const shown = (key: string): string => plainLine(fromBinaryString(key));
 
@@ -108,8 +127,31 @@ export function stageOfObject(
   around: Surroundings,
   stageOf: (key: string) => number | undefined,
 ): number {
-  const ofOwners = ownersOf(item, around).map((owner) => (owner && stageOf(owner.key)) ?? 0);
+  const ofOwners = (item.object?.owners ?? []).map(({ name, uid }) => {
+    const owner = around.ownerOf(uid);
+    if (owner !== undefined) return stageAfter(owner, stageOf(owner.key), around);
+    const mayBeOfNamespace =
+      name === item.object!.namespace && namespaceOf(item, around)?.object?.isEncrypted === true;
+    return mayBeOfNamespace ? stages.ofClusterOwners : stages.ofUnknownOwners;
+  });
   return ofOwners.reduce((a, b) => Math.max(a, b), ownStageOf(item, around));
+}
+
+/** The earliest stage for a dependent of `owner`. `stage` is the owner's own, if it is created. */
+function stageAfter(owner: Described, stage: number | undefined, around: Surroundings): number {
+  const definition = definitionOf(owner, around);
+  if (owner.object!.namespace !== "") {
+    const isDefinedLate =
+      definition !== undefined &&
+      ownersOf(definition, around).length > 0 &&
+      around.outcomeOf(definition.key) === "create";
+    return isDefinedLate ? stages.ofLateOwners : (stage ?? 0);
+  }
+  if (stage !== undefined && stage >= stages.ofUnwatchedOwners) return stages.ofLateOwners;
+  // Also if the definition exists by now, because an interrupted run may have just created it.
+  if (definition !== undefined && definition.isContext !== true) return stages.ofUnwatchedOwners;
+  if (stage === undefined) return 0;
+  return stage < stages.ofClusterOwners ? stages.ofClusterOwners : stages.ofLateOwners;
 }
 
 function ownStageOf(item: Described, around: Surroundings): number {
