@@ -2,6 +2,8 @@
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
 import { manualBlock } from "../tools/manual";
+import { until } from "../tools/until";
+import { patienceMs } from "./command";
 import { editConfiguration, init, join, reset } from "./kubeadm";
 import type { Node } from "./node";
 import {
@@ -79,6 +81,29 @@ async function returnFromFailedRollback(node: Node, workload: Workload): Promise
   expect(await storesOf(node)).toEqual(["Keelson"]);
 }
 
+async function undeleteNamespace(node: Node): Promise<void> {
+  logStep("kubectl delete namespace, and keelson undelete");
+  const uidsOf = async (kinds: string) =>
+    (await node.run(`kubectl -n shop get ${kinds} -o jsonpath='{.items[*].metadata.uid}'`)).split(" ");
+  await node.run(`kubectl create namespace shop &&
+    kubectl -n shop create deployment web --replicas=2 --image=${node.software.pauseImageName} &&
+    kubectl -n shop rollout status deployment web --timeout=4m`);
+  const [objects, pods] = [await uidsOf("deployments,replicasets,serviceaccounts"), await uidsOf("pods")];
+  const containers = async () =>
+    (await node.run("crictl ps --quiet --label io.kubernetes.pod.namespace=shop")).match(/\w+/g) ?? [];
+  await node.run("kubectl delete namespace shop --timeout=4m");
+  expect(await containers()).toEqual([]);
+
+  const pki = "/etc/kubernetes/pki/etcd";
+  await node.run(`kubectl -n kube-system exec etcd-${node.name} -- keelson undelete --namespace shop --yes \\
+    --endpoints https://127.0.0.1:2379 --cacert ${pki}/ca.crt --cert ${pki}/server.crt --key ${pki}/server.key`);
+  // The restored status says that the pods are ready, so only the node can show that they are.
+  await until("the pods run again", async () => (await containers()).length === 2, patienceMs);
+  await node.run("kubectl -n shop wait --for=condition=Ready --timeout=4m pods --all");
+  expect(await uidsOf("deployments,replicasets,serviceaccounts")).toEqual(objects);
+  expect(new Set(await uidsOf("pods")).difference(new Set(pods)).size).toBe(2);
+}
+
 isolatedTest(
   import.meta.path,
   "a single node migrates as the manual says, and a second one can join it",
@@ -113,7 +138,7 @@ isolatedTest(
 
 isolatedTest(
   import.meta.path,
-  "kubeadm init works with the drop-in image, also after a reset",
+  "kubeadm init works with the drop-in image, also after a reset, and an undeleted namespace runs its pods again",
   async () => {
     await using stack = new AsyncDisposableStack();
     const [node] = (await bootNodes(stack, 1)) as [Node];
@@ -123,6 +148,10 @@ isolatedTest(
       using workload = new Workload([node]);
       await workload.verify();
       expect(await storesOf(node)).toEqual(["Keelson"]);
+      if (round === 2) {
+        await undeleteNamespace(node);
+        await workload.verify();
+      }
       await reset(node);
       expect(await node.run("ls -A /var/lib/etcd")).toBe("");
     }

@@ -165,10 +165,11 @@ export const runtimePaths: readonly string[] = [
 export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/compiler/",
-  // These mostly wait, for a slow link or for the pace of snapshots.
+  // These mostly wait, for a slow link, the pace of snapshots or the garbage collector.
   "test/compat/standby/slow-link",
   "test/compat/standby/downloads",
   "test/compat/standby/backlog",
+  "test/deploy/kubernetes/undelete/collector",
   "test/deploy/chart/scenario",
   "test/deploy/journey/",
   "test/deploy/machines/",

@@ -71,6 +71,15 @@ export function startApiServer(
   return { api, kubeconfig: file("kubeconfig"), child };
 }
 
+/** `directory` is that of its API server. Does not wait until the controllers run. */
+export function startControllerManager(directory: string, flags: string): ChildProcess {
+  return start(
+    directory,
+    [controllerManagerTool.ensure()],
+    `--kubeconfig=kubeconfig --leader-elect=false --secure-port=0 ${flags}`,
+  );
+}
+
 /** Keeps its files and logs in `directory`. The processes end with the isolated process. */
 export async function startControlPlane(directory: string): Promise<ControlPlane> {
   start(directory, keelsonCommand(), "--data-dir=store");
@@ -87,11 +96,7 @@ export async function startControlPlane(directory: string): Promise<ControlPlane
       180_000,
     );
   await exists("the API server", "/api/v1/namespaces/default/services/kubernetes");
-  start(
-    directory,
-    [controllerManagerTool.ensure()],
-    `--kubeconfig=kubeconfig --leader-elect=false --secure-port=0 --controllers=${controllers.join(",")}`,
-  );
+  startControllerManager(directory, `--controllers=${controllers.join(",")}`);
   await exists("the controller manager", "/api/v1/namespaces/default/serviceaccounts/default");
   return { api, kubeconfig };
 }

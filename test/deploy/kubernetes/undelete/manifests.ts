@@ -1,0 +1,63 @@
+/** Minimal objects of each kind. */
+import { type Kind, type Manifest, pluralOf } from "./cluster";
+
+export const kinds = {
+  claim: { apiVersion: "v1", kind: "PersistentVolumeClaim" },
+  clusterRole: { apiVersion: "rbac.authorization.k8s.io/v1", kind: "ClusterRole" },
+  configMap: { apiVersion: "v1", kind: "ConfigMap" },
+  definition: { apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+  deployment: { apiVersion: "apps/v1", kind: "Deployment" },
+  endpoints: { apiVersion: "v1", kind: "Endpoints" },
+  endpointSlice: { apiVersion: "discovery.k8s.io/v1", kind: "EndpointSlice" },
+  job: { apiVersion: "batch/v1", kind: "Job" },
+  namespace: { apiVersion: "v1", kind: "Namespace" },
+  pod: { apiVersion: "v1", kind: "Pod" },
+  replicaSet: { apiVersion: "apps/v1", kind: "ReplicaSet" },
+  secret: { apiVersion: "v1", kind: "Secret" },
+  service: { apiVersion: "v1", kind: "Service" },
+  serviceAccount: { apiVersion: "v1", kind: "ServiceAccount" },
+  volume: { apiVersion: "v1", kind: "PersistentVolume" },
+} as const;
+
+/** `path` is NAME or NAMESPACE/NAME. */
+export function manifest(kind: Kind, path: string, fields: object = {}, metadata: object = {}): Manifest {
+  const [name, namespace] = path.split("/").toReversed();
+  return { ...kind, ...fields, metadata: { name: name!, namespace, ...metadata } };
+}
+
+export const customKind = (group: string): Kind => ({
+  apiVersion: `${group}.example.com/v1`,
+  kind: "Database",
+});
+
+export function definition(kind: Kind, scope = "Namespaced"): Manifest {
+  const [group, name] = kind.apiVersion.split("/");
+  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+  const names = { kind: kind.kind, plural: pluralOf(kind) };
+  return manifest(kinds.definition, `${names.plural}.${group}`, {
+    spec: { group, scope, names, versions: [{ name, served: true, storage: true, schema }] },
+  });
+}
+
+export const podSpec = (image: string) => ({
+  // The namespace controller would otherwise wait for half of the grace period.
+  terminationGracePeriodSeconds: 0,
+  containers: [{ name: "main", image }],
+});
+
+export function deployment(path: string): Manifest {
+  const labels = { app: "web" };
+  const template = { metadata: { labels }, spec: podSpec("web:1") };
+  // Without a kubelet, a rolling update would never finish.
+  const spec = { replicas: 2, strategy: { type: "Recreate" }, selector: { matchLabels: labels }, template };
+  return manifest(kinds.deployment, path, { spec });
+}
+
+export const service = (path: string, spec: object = {}): Manifest =>
+  manifest(kinds.service, path, { spec: { selector: { app: "web" }, ports: [{ port: 80 }], ...spec } });
+
+export const secret = (path: string, metadata: object = {}): Manifest =>
+  manifest(kinds.secret, path, { stringData: { password: `of ${path}` } }, metadata);
+
+export const configMap = (path: string, metadata: object = {}): Manifest =>
+  manifest(kinds.configMap, path, { data: { text: `of ${path}` } }, metadata);
