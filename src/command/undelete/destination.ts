@@ -16,7 +16,6 @@ export interface Destination {
   readonly url?: string;
   /** The member that must open the preview. By default, any member does. */
   readonly member?: RestClient;
-  /** What the user must know before the search. */
   readonly warnings: readonly string[];
   /** Predicts what {@link write} does now. `keysMax` limits the list of keys to create. */
   plan(open: OpenPreview, preview: PreviewJson, keysMax: number): Promise<Plan>;

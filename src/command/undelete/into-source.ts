@@ -1,7 +1,7 @@
 /** `keelson undelete --into`: the command itself plans and writes, because a standby only reads from its source. */
 import { constants } from "node:os";
 import { toBinaryString } from "../../base/bytes";
-import { plural } from "../../base/text/format";
+import { countOf, plural } from "../../base/text/format";
 import type { RestClient } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { Tally, type Write } from "../../service/kv/batches";
@@ -80,7 +80,7 @@ export class IntoSource implements Destination {
       );
     } catch (error) {
       const failure = this.source.failureOf(error);
-      const created = `${plural(tally.puts, "key")} of ${createdKeysOf(plan)} known to be created`;
+      const created = `at least ${countOf(tally.puts)} of ${plural(createdKeysOf(plan), "key")} created`;
       throw new Failure(failure.exitCode, `${failure.message}; ${created}; ${advice}`);
     } finally {
       for (const signal of signals) process.off(signal, interrupt);

@@ -55,8 +55,6 @@ export const undeleteCommand = command({
         ? undefined
         : new SourceStore(await intoConnection(flags, say), flags.commandTimeout ?? sourceTimeoutMs);
     const destination = source === undefined ? ownCluster : await IntoSource.checked(remote, source, flags);
-    // The search may find nothing for this reason, so the preview would be too late.
-    for (const warning of destination.warnings) say(safe(`warning: ${warning}`));
     const opening = await startOpening(remote, {
       path: "/deletion-previews",
       body: {
@@ -106,7 +104,13 @@ function withFlagAdvice(error: unknown): never {
 async function undelete(open: OpenPreview, destination: Destination, call: UndeleteCall): Promise<number> {
   const { flags, say } = call;
   const isText = flags.writeOut !== "json";
-  const preview = await open.ready("the search").catch(withFlagAdvice);
+  const warn = (warning: string): void => say(safe(`warning: ${warning}`));
+  const found = await open.ready("the search").catch((error: unknown) => {
+    // These may explain why nothing was found.
+    destination.warnings.forEach(warn);
+    return withFlagAdvice(error);
+  });
+  const preview = { ...found, warnings: [...destination.warnings, ...(found.warnings ?? [])] };
   const plan = await open.closingOnSignal(destination.plan(open, preview, flags.limit));
   const { deletion, counts, rejection } = plan;
   const lines = previewLines(preview, plan, destination.url);
@@ -115,7 +119,7 @@ async function undelete(open: OpenPreview, destination: Destination, call: Undel
   const prompts = flags.yes !== true && flags.dryRun !== true && rejection === undefined && counts.create > 0;
   if (isText) printLines(lines);
   else if (prompts) complain(lines.join("\n"));
-  else for (const warning of preview.warnings ?? []) say(safe(`warning: ${warning}`));
+  else preview.warnings.forEach(warn);
 
   if (rejection !== undefined) {
     if (!isText && flags.dryRun === true) report(undefined, "");

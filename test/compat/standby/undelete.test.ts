@@ -3,11 +3,21 @@ import { expect, test } from "bun:test";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { runCommand } from "../../rest/commands";
-import { freePorts, keelsonCommand, scratchDir } from "../../tools/server";
-import { until } from "../../tools/until";
+import { isFullLevel } from "../../tools/level";
+import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../../tools/server";
+import { until, untilAnswered } from "../../tools/until";
 import { bytes, enableAuth, put, quickEtcd, Stage, valuesOf } from "../migration/support";
 import { RecordingProxy } from "./proxy";
-import { compactAll, putMany, root, rootFlags, startStandby, untilCaughtUp } from "./support";
+import {
+  compactAll,
+  overviewOf,
+  patienceMs,
+  putMany,
+  root,
+  rootFlags,
+  startStandby,
+  untilCaughtUp,
+} from "./support";
 
 const deleteApp = (client: GrpcClient) =>
   client.call("deleteRange", { key: bytes("app/"), rangeEnd: bytes("app0") });
@@ -110,10 +120,21 @@ test("--into writes only from a standby, and only to its source", async () => {
   });
   expect(await refusal(`--into=${other.url}`)).toContain("is not the source of this standby: its cluster ID");
   expect(await refusal(`--into=${standby.url}`)).toContain("is not the source of this standby");
+  const ordinary = await stage.own(startKeelson());
+  expect(await undelete(ordinary.url, `--into=${etcd.url}`, "--yes")).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("is not a standby; omit --into"),
+  });
+  expect(await valuesOf(source)).toEqual({ kept: "v" });
   expect(await valuesOf(stage.client(other.url))).toEqual({});
 
   // The standby cannot see that its source is replaced.
   link.cut();
+  if (isFullLevel) {
+    await put(source, "kept", "later");
+    const { out } = await undelete(standby.url, `--into=${etcd.url}`, "--dry-run");
+    expect(out).toContain("WARNING: the standby is behind its source, at revision 6 of 7");
+  }
   const { members } = await source.call("memberList", {});
   const [
     {
@@ -135,6 +156,15 @@ test("--into writes only from a standby, and only to its source", async () => {
   await compactAll(replaced);
   expect(await refusal(`--into=${twin.url}`)).toContain("its keys at revision 6 differ");
   expect(await valuesOf(replaced)).toEqual({ unrelated: "v" });
+
+  // Without a compaction, the standby needs no snapshot to notice the difference.
+  const second = await stage.own(quickEtcd({ flags }));
+  await putMany(stage.client(second.url), "unrelated/", 10);
+  await standby.kill();
+  const restarted = await startStandby(stage, second.url, [], standby);
+  const hasStopped = async () => (await overviewOf(restarted)).standby?.state === "stopped";
+  await untilAnswered("the standby has stopped", () => Bun.sleep(100).then(hasStopped), patienceMs);
+  expect(await refusal(`--into=${second.url}`)).toContain("has stopped following");
 });
 
 test("--into plans again after the confirmation", async () => {
