@@ -49,9 +49,11 @@ async function search(fields: Record<string, string>, from?: Visited): Promise<V
 
 const confirm = async (preview: Visited) => visitor.ended(await visitor.submit(preview.form(preview.url)));
 
-async function scheduleBackups(more = {}): Promise<void> {
-  await setSchedule(member.url, { when: "daily", to: [scratchDir("backups")], logInterval: "1s", ...more });
+async function scheduleBackups(more = {}): Promise<string> {
+  const folder = scratchDir("backups");
+  await setSchedule(member.url, { when: "daily", to: [folder], logInterval: "1s", ...more });
   await untilBackedUp(member.url);
+  return folder;
 }
 
 test("a namespace is undeleted from the list of recent deletions", async () => {
@@ -199,7 +201,9 @@ test("an encrypted namespace asks for a time, in its row and after a search", as
 });
 
 test("a failed search returns the form with its input, and names fields instead of flags", async () => {
-  await scheduleBackups();
+  const folder = await scheduleBackups();
+  // A longer search period is advised only if the backups reach beyond the one that was searched.
+  await Bun.sleep(1_000);
   await loseNamespace(api, "twice");
   for (const prefix of ["/registry", "/other"]) await putObject(api, `${prefix}/namespaces/twice`);
   await putObject(api, "/registry/namespaces/stuck");
@@ -218,7 +222,7 @@ test("a failed search returns the form with its input, and names fields instead 
       /prefix of one in the field &quot;API server prefix.*<details class="disclosure" open/s,
     ],
     [
-      { kind: "key", name: "a --since", from: scratchDir("empty") },
+      { kind: "key", name: "a --since", from: folder, since: "1s" },
       /of key a --since was.*increase the field &quot;Search period/,
     ],
   ];
@@ -230,6 +234,19 @@ test("a failed search returns the form with its input, and names fields instead 
   expect((await search({ name: " twice ", "api-prefix": "/registry" })).title).toStartWith(
     "Preview: undelete",
   );
+});
+
+test("a deletion whose start may be in unreadable backups offers the revision of its retained part", async () => {
+  await scheduleBackups();
+  await api.put({ "a/1": "1", "a/2": "2" });
+  await remove(api, "a/1");
+  await compactAll(api);
+  await remove(api, "a/2");
+  spyOn(Backups.prototype, "prepareSearch").mockRejectedValue(new Error("connection refused"));
+  const failed = await search({ kind: "prefix", name: "a/" });
+  expect(failed.text).toMatch(/connection refused; .* pass 5 in the field "Time or revision"/);
+  await confirm(await search({ at: "5" }, failed));
+  expect(await api.values("a/")).toEqual({ "a/2": "2" });
 });
 
 test("a preview shows its warning, and is blocked while Kubernetes deletes its namespace", async () => {
@@ -268,7 +285,7 @@ test("the preview of a deletion leads only to its own page", async () => {
   expect((await visitor.get(`${other}/undelete`)).url).toBe(other);
 });
 
-test("a standby shows the preview with the command for its source, and writes nothing", async () => {
+test("a standby writes nothing, and shows a command that writes to its source", async () => {
   const standby = await startKeelson({ flags: [`--standby-of=${member.url}`], readyWhen: "serving" });
   try {
     await untilCaughtUp(standby);
@@ -284,6 +301,8 @@ test("a standby shows the preview with the command for its source, and writes no
     expect(preview.forms.map(({ action }) => action)).not.toContain(preview.url);
     expect((await visitor.submit(row!, {}, preview.url)).text).toContain("read-only standby");
     expect(await api.values("/registry/")).toEqual({});
+    expect((await shell(`${preview.commands[0]!} --yes`)).code).toBe(0);
+    expect(Object.keys(await api.values("/registry/"))).toHaveLength(4);
   } finally {
     await standby.kill();
   }

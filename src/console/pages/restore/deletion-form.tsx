@@ -53,18 +53,16 @@ const listingWaitMs = 150;
 /** Replaces the flags in a message with the labels of their fields. The name that was searched for stays as it is. */
 function inFormTerms(message: string, { kind, name = "", apiPrefix }: Search): string {
   const ownName = targetText({ kind, name, apiPrefix });
-  const labelOf = (flag: string): string => {
+  const inField = (whole: string, flag: string, value?: string): string => {
     const field = fieldsOfFlags[flag];
-    return field === undefined ? flag : `the field "${labels[field]}"`;
+    if (field === undefined) return whole;
+    return `${value === undefined ? "" : `${value} in `}the field "${labels[field]}"`;
   };
-  return message
-    .split(ownName)
-    .map((part) =>
-      part
-        .replace(/(?<= )--[\w-]+/g, labelOf)
-        .replace("the prefix of one:", `the prefix of one in the field "${labels.apiPrefix}":`),
-    )
-    .join(ownName);
+  const translated = (part: string): string =>
+    part
+      .replace(/(?<= )(--[\w-]+)(?: (\d+|[\da-f]{8})\b)?/g, inField)
+      .replace("the prefix of one:", `the prefix of one in the field "${labels.apiPrefix}":`);
+  return message.split(ownName).map(translated).join(ownName);
 }
 
 async function hasEncryptedBackups({ services: { backups } }: PageRequest): Promise<boolean> {
