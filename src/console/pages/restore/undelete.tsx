@@ -109,7 +109,7 @@ function DeletionFacts(props: {
 }): Html {
   const { revision, timeMs, writer } = props.of;
   return (
-    <Facts class="compact">
+    <Facts>
       <Fact label="Source">{props.source}</Fact>
       <Fact label="Keys as of revision">{revision}</Fact>
       {timeMs !== undefined && (
