@@ -101,13 +101,10 @@ export class Opener {
   async *#evidence(): AsyncGenerator<Evidence> {
     let start: Instant = { revision: Infinity };
     if (this.#usesHistory) {
-      const scanned = await this.#history.scan(this.wanted.target);
-      for (const removal of scanned.scan.newestFirst()) {
-        yield { kind: "removal", removal };
-        await this.#history.pace();
+      for await (const one of this.#history.evidence(this.wanted.target)) {
+        if (one.kind === "searched") start = this.#searched.history = one;
+        yield one;
       }
-      start = this.#searched.history = scanned.start;
-      yield { kind: "searched", ...start };
       if (start.revision <= 1) return;
     }
     const destination = await this.#destination();

@@ -66,6 +66,12 @@ test("objects that are only named like the namespace, and those of another API s
   expect((await store.plan(shop))!.order).toEqual([service, namespace]);
 });
 
+test("a namespace comes with what it owns in other namespaces", async () => {
+  const copy = "/registry/configmaps/bank/copy";
+  const store = afterDeletion({ [copy]: { owner: namespace } });
+  expect((await store.plan(shop))!.order).toEqual([namespace, copy]);
+});
+
 test("a definition follows its resources, and precedes their dependents", async () => {
   const [database, secret] = [inShop("example.com/databases"), inShop("secrets")];
   const store = storeWith({ [definitionKey]: {}, [database]: {}, [secret]: { owner: database } });

@@ -33,16 +33,19 @@ interface IntactVersion {
   readonly object: StoredObject | undefined;
 }
 
-/** Beyond this many removals, the older ones are dropped. */
-const removalsMax = 200_000;
+export interface ScanOptions {
+  /** Keeps the dependents of other objects, which the list counts, and reads fewer values. */
+  readonly isForList?: boolean;
+  /** Beyond this many removals, the older ones are dropped. */
+  readonly removalsMax?: number;
+}
+
 /** Of a revision that deletes more keys, the further values are not read. */
 const readKeysMax = 1_000;
 const pageKeys = 500;
 /** A slice takes about a millisecond. Reading a value counts as `valueCost` keys. */
 const sliceKeys = 2_000;
 const valueCost = 30;
-
-export const newSlice = (): Slice => ({ keys: sliceKeys, left: sliceKeys });
 
 /** Yields the keys of `target` that have changed after revision `after`, in pages. */
 export function* keyPages({ store }: StateMachine, target: Target, after: Revision): Generator<string[]> {
@@ -84,15 +87,17 @@ export class RemovalScan {
   /** The scan covers the removals after this revision. It rises if there are too many. */
   after: Revision;
   readonly #byRevision = new Map<Revision, Removal>();
-  readonly #slice = newSlice();
+  readonly #slice: Slice = { keys: sliceKeys, left: sliceKeys };
+  readonly #isForList: boolean;
+  readonly #removalsMax: number;
   #scannedUntil: Revision;
 
-  /** `isForList` keeps the dependents of other objects, which the list counts, and reads fewer values. */
   constructor(
     private readonly target: Target,
     after: Revision,
-    private readonly isForList = false,
+    { isForList = false, removalsMax = 200_000 }: ScanOptions = {},
   ) {
+    [this.#isForList, this.#removalsMax] = [isForList, removalsMax];
     this.after = this.#scannedUntil = after;
   }
 
@@ -103,7 +108,7 @@ export class RemovalScan {
     for (const keys of keyPages(state, this.target, since)) {
       for (const key of keys) yield* this.#scanKey(state, key, since, until);
       yield* spend(this.#slice, pageKeys);
-      if (this.#byRevision.size > removalsMax) yield* this.#dropOlderHalf(until);
+      if (this.#byRevision.size > this.#removalsMax) yield* this.#dropOlderHalf();
     }
     this.#scannedUntil = until;
     const writerOf = state.keys.writerReader();
@@ -128,8 +133,8 @@ export class RemovalScan {
     return Float64Array.from(this.#byRevision.keys()).sort();
   }
 
-  *#dropOlderHalf(until: Revision): Steps<void> {
-    this.after = Math.min(until, this.#revisions()[removalsMax / 2]!);
+  *#dropOlderHalf(): Steps<void> {
+    this.after = this.#revisions()[Math.floor(this.#byRevision.size / 2) - 1]!;
     for (const revision of this.#byRevision.keys()) {
       if (revision <= this.after) this.#byRevision.delete(revision);
       yield* spend(this.#slice, 1);
@@ -169,7 +174,7 @@ export class RemovalScan {
   #mayBeTerminating(key: string, entry: KeyEntry): boolean {
     return (
       entry.retained > 1 &&
-      (!this.isForList || (prefixOfNamespace(key) ?? prefixOfDefinition(key)) !== undefined)
+      (!this.#isForList || (prefixOfNamespace(key) ?? prefixOfDefinition(key)) !== undefined)
     );
   }
 
@@ -188,7 +193,7 @@ export class RemovalScan {
     endedAt: Revision,
   ): void {
     const { create, lease, object } = version;
-    const isWanted = this.isForList
+    const isWanted = this.#isForList
       ? object === undefined || !isTransient(object)
       : isMeantBy(this.target, object);
     const hasExpired = lease !== 0n && state.leases.info(lease) === undefined;

@@ -6,10 +6,10 @@ import type { Revision } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import type { Pin } from "../../state/mvcc/pins";
 import type { MvccStore } from "../../state/mvcc/store";
-import type { Steps } from "../../state/slices";
+import type { Evidence } from "./evidence";
 import { type KeySource, pageBytesMax, pageKeysMax } from "./key-source";
 import type { Instant } from "./periods";
-import { RemovalScan } from "./removals";
+import { type Removal, RemovalScan, type ScanOptions } from "./removals";
 import type { Target } from "./target";
 
 export type HistoryHost = MemberWith<"health" | "state">;
@@ -49,22 +49,39 @@ export class RetainedHistory {
       throw new StoreError(GrpcCode.unavailable, "the member's database was replaced meanwhile; try again");
   };
 
-  async run<Outcome>(steps: Steps<Outcome>): Promise<Outcome> {
-    for (; ; await this.pace()) {
-      const { done, value } = steps.next();
-      if (done === true) return value;
-    }
+  async #run(scan: RemovalScan, until: Revision): Promise<void> {
+    for (const steps = scan.scan(this.member.state, until); steps.next().done !== true;) await this.pace();
   }
 
-  /** `start` is the oldest revision that the scan covers. */
-  async scan(
-    target: Target,
-    isForList = false,
-  ): Promise<{ readonly scan: RemovalScan; readonly start: Instant }> {
-    const { state } = this.member;
-    const scan = new RemovalScan(target, this.oldest, isForList);
-    await this.run(scan.scan(state, this.newest));
-    return { scan, start: { revision: scan.after, timeMs: state.standby.writtenAtMs(scan.after) } };
+  /** Returns the removals for the list, newest first. They are complete only after `start`. */
+  async removals(): Promise<{ readonly removals: Removal[]; readonly start: Instant }> {
+    const scan = new RemovalScan({ kind: "prefix", name: "" }, this.oldest, { isForList: true });
+    await this.#run(scan, this.newest);
+    const removals: Removal[] = [];
+    for (const removal of scan.newestFirst()) {
+      removals.push(removal);
+      await this.pace();
+    }
+    return { removals, start: this.#startOf(scan) };
+  }
+
+  /** Yields all removals of the target. If a scan has had to drop its older ones, another continues before them. */
+  async *evidence(target: Target, options?: ScanOptions): AsyncGenerator<Evidence> {
+    let until = this.newest;
+    do {
+      const scan = new RemovalScan(target, this.oldest, options);
+      await this.#run(scan, until);
+      for (const removal of scan.newestFirst()) {
+        yield { kind: "removal", removal };
+        await this.pace();
+      }
+      yield { kind: "searched", ...this.#startOf(scan) };
+      until = scan.after;
+    } while (until > this.oldest);
+  }
+
+  #startOf({ after }: RemovalScan): Instant {
+    return { revision: after, timeMs: this.member.state.standby.writtenAtMs(after) };
   }
 
   at(revision: Revision): KeySource {

@@ -112,10 +112,13 @@ async function addDependents(
     reached.set(key, object);
     scopes.getOrInsertComputed(object.prefix, (prefix) => new DependentScope(prefix)).add(key, object);
   }
+  // Of the keys outside a scope, only those that have been deleted are worth reading. A namespace can own any of them.
+  const isCandidate = (scope: DependentScope) => (key: string) =>
+    scope.includes(key) || !parts.hasSurvived(key);
   // A parent is named by its UID if it is an owner, and by its key if it is a container.
   const children = new Map<string, (readonly [string, StoredObject | undefined])[]>();
   for (const scope of scopes.values())
-    for await (const child of objectsIn(parts, below(scope.prefix), (key) => scope.includes(key))) {
+    for await (const child of objectsIn(parts, below(scope.prefix), isCandidate(scope))) {
       const [key, object] = child;
       for (const parent of [...(object?.owners ?? []).map(({ uid }) => uid), ...containerKeysOf(key)])
         children.getOrInsert(parent, []).push(child);

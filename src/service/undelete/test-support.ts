@@ -102,8 +102,7 @@ export class TestStore extends TestCluster {
   /** The rows of the list, as their commands and counts. */
   async list(rowsMax = 20): Promise<[string | undefined, number][]> {
     using history = historyOf(this.state);
-    const { scan } = await history.scan({ kind: "prefix", name: "" }, true);
-    const { rows } = await listDeletions([...scan.newestFirst()], rowsMax, history.pace);
+    const { rows } = await listDeletions((await history.removals()).removals, rowsMax, history.pace);
     return rows.map((row) => [listedCommandOf(row), row.keys]);
   }
 
@@ -118,14 +117,13 @@ export class TestStore extends TestCluster {
 
   async *#evidence(target: Target): AsyncGenerator<Evidence> {
     using history = historyOf(this.state);
-    const { scan, start } = await history.scan(target);
-    for (const removal of scan.newestFirst()) yield { kind: "removal", removal };
-    yield { kind: "searched", ...start };
+    // A small limit, so that the tests need several scans.
+    yield* history.evidence(target, { removalsMax: 3 });
     const order = {
       target,
       series: [],
-      until: start.revision,
-      untilMs: start.timeMs,
+      until: history.oldest,
+      untilMs: undefined,
       sinceMs: 0,
       path: this.#newPath(),
     };

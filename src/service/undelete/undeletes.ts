@@ -16,7 +16,6 @@ import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
 import { type OpenedDeletion, Opener, type OpenerParts, type WantedDeletion } from "./opener";
 import type { Instant } from "./periods";
 import { planUndelete, type UndeletePlan } from "./plan";
-import type { Removal } from "./removals";
 import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
 import { targetText } from "./target";
@@ -59,12 +58,7 @@ export class Undeletes {
   async list(rowsMax: number, call: Call): Promise<DeletionList> {
     const { member } = this.parts;
     using history = new RetainedHistory(member, call);
-    const { scan, start } = await history.scan({ kind: "prefix", name: "" }, true);
-    const removals: Removal[] = [];
-    for (const removal of scan.newestFirst()) {
-      removals.push(removal);
-      await history.pace();
-    }
+    const { removals, start } = await history.removals();
     const { rows, total } = await listDeletions(removals, rowsMax, history.pace);
     for (const [at, row] of rows.entries()) {
       if (row.target.kind !== "namespace") continue;
