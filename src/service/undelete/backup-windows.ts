@@ -4,9 +4,9 @@ import type { Backup } from "../../backup/manifest";
 import { planUntilIndex, type RestorePlan } from "../../backup/restore-plan";
 import type { Revision } from "../../base/ids";
 
-/** Replaying a log entry takes about as long as importing this many bytes of a snapshot. */
+/** Replaying a log entry of 1 KB takes about as long as importing this many bytes. The benchmark `undelete` has both. */
 const bytesPerEntry = 2_000;
-/** Fetching a segment takes about as long as replaying this many entries. */
+/** Fetching a segment takes about as long as replaying this many entries: fewer from a local folder, more from S3. */
 const entriesPerSegment = 50;
 
 function planFrom(backup: Backup, { segments: all }: Contents, until: Revision): RestorePlan {
