@@ -200,3 +200,14 @@ test("under a prefix, an object that was not deleted does not get back the depen
     replicaSet,
   ]);
 });
+
+test("a key returns with its lease, unless it is a lock that nobody would release", async () => {
+  const store = new TestStore();
+  store.apply({ operation: { case: "leaseGrant", value: { ID: 0xabn, TTL: 60n } } });
+  for (const key of ["app/lock/ab", "app/service"]) store.put(key, "", 0xabn);
+  store.remove("app/", "app0");
+  const plan = (await store.plan({ kind: "prefix", name: "app/" }))!;
+  expect(plan).toMatchObject({ order: ["app/service"], skipped: [{ key: "app/lock/ab" }] });
+  await plan.write();
+  expect(store.state.store.index.find("app/service")?.lease?.id).toBe(0xabn);
+});

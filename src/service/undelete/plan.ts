@@ -3,6 +3,7 @@
  * for its own store, and `keelson undelete --into` for the source of a standby.
  */
 import { pacer } from "../../api/pacer";
+import { hexId } from "../../base/ids";
 import { servicesFolder } from "../../values/kubernetes/key-paths";
 import { detailsOf } from "../../values/kubernetes/object-details";
 import { storedObjectOf } from "../../values/kubernetes/stored-object";
@@ -86,7 +87,7 @@ export async function planUndelete(
       continue;
     }
     const hasLease = await leases.getOrInsertComputed(lease, (id) => present.hasLease(id));
-    const outcome = hasLease ? outcomeOf(item, around) : withoutLease(item);
+    const outcome = hasLease ? (asLock(item) ?? outcomeOf(item, around)) : withoutLease(item);
     outcomes.set(key, outcome.kind);
     if (outcome.kind === "skipped") skipped.push({ key, text: outcome.reason });
     else if (outcome.kind === "left-out") counts.leftOut++;
@@ -120,6 +121,14 @@ export const stillRunningText = (key: string): string =>
 /** A lock that returned without its lease would be held forever. In Kubernetes, only events and locks have leases. */
 function withoutLease({ object }: Item): Outcome {
   return object === undefined ? { kind: "skipped", reason: "its lease has expired" } : { kind: "left-out" };
+}
+
+/** The client of a lock or an election may have released it, or given up waiting, and would not delete the key again. */
+function asLock({ key, lease }: Item): Outcome | undefined {
+  const isLock = lease !== 0n && key.endsWith(`/${hexId(lease)}`);
+  return isLock
+    ? { kind: "skipped", reason: "it belongs to a lock or an election, which its client must acquire again" }
+    : undefined;
 }
 
 async function surroundingsOf(

@@ -4,6 +4,7 @@ import { fromBinaryString } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
 import { plural } from "../../base/text/format";
 import type { Writer } from "../../state/history/writers";
+import { stages } from "../../values/kubernetes/undelete-rules";
 import type { Tally } from "../kv/batches";
 import type { Remark, UndeletePlan } from "./plan";
 import type { Target } from "./target";
@@ -77,6 +78,8 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
         "Pods and endpoints that a controller recreates are left out, as are expired events and objects that were already being deleted.",
       encrypted > 0 &&
         `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked.`,
+      plan.stages[stages.ofUnwatchedOwners]!.length > 0 &&
+        "The undelete pauses for about a minute, until the garbage collector of Kubernetes watches the restored definition again.",
     ].filter((note) => note !== false),
     ...(rejection !== undefined && { rejection }),
   };

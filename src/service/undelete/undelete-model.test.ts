@@ -97,14 +97,14 @@ class World {
       const id = BigInt(++this.#count);
       store.apply({ operation: { case: "leaseGrant", value: { ID: id, TTL: 60n } } });
       this.leases.add(id);
-      this.putPlain(`a/lock/${id}`, id);
+      this.putPlain(`a/session-${id}`, id);
     }
     const [lease] = this.leases;
     if (choice === 5 && lease !== undefined) {
-      if (this.rng.below(2) === 0) store.remove(`a/lock/${lease}`);
+      if (this.rng.below(2) === 0) store.remove(`a/session-${lease}`);
       store.apply({ operation: { case: "leaseRevoke", value: { id: lease } } });
       this.leases.delete(lease);
-      this.now.delete(`a/lock/${lease}`);
+      this.now.delete(`a/session-${lease}`);
     }
     store.client = client;
   }
