@@ -29,7 +29,8 @@ export interface FetchJob extends WorkerAccess {
   readonly isBackground?: boolean;
 }
 
-const unencryptedCopy = "the backup is encrypted, but this member stores its copy unencrypted";
+const unencryptedCopy =
+  "this member has no encryption at rest, so its temporary copy of the encrypted backup is not encrypted; it deletes that copy automatically";
 
 answerJobs<FetchJob>(async (job, tell, unwanted) => {
   const { kind, plan, path } = job;

@@ -89,7 +89,7 @@ test("a namespace is undeleted from the list of recent deletions", async () => {
   await page.getByText("3 keys recreated").waitFor();
   expect(await page.innerText("main")).toMatch(/Skipped 1 key:\s+\/registry\/services\/specs\/shop\/web/);
   expect(Object.keys(await api.values("/registry/"))).toHaveLength(4);
-  await follow(page, "Compare again");
+  await follow(page, "Preview again");
   expect(await page.getByRole("button", { name: "Recreate 0 keys" }).isDisabled()).toBe(true);
   expect(browser.incidents.found).toEqual([]);
   await page.context().close();

@@ -17,6 +17,7 @@ import { definitionKey, type ObjectFields, objectJson, TestStore } from "./test-
 const plainKeys = ["a/1", "a/2", "a/b/1", "a/b/2", "a/b/3", "c/1", "c/2"];
 const namespaces = ["shop", "bank"];
 const namespaceKey = (name: string) => `/registry/namespaces/${name}`;
+const leasedKeys = (id: bigint) => [`a/${id}-lock`, `a/${id}-session`, `a/${id}-status`];
 
 /** Writes a random history to the store and to the model. */
 class World {
@@ -90,21 +91,21 @@ class World {
     store.client = "10.0.0.2";
     store.nowMs += this.rng.below(1_000);
     const choice = this.rng.below(8);
-    if (choice < 3) this.putPlain(this.pick(plainKeys));
-    if (choice === 3 && store.state.revision - 2 > store.state.compactedRevision)
+    if (choice < 2) this.putPlain(this.pick(plainKeys));
+    if ((choice === 2 || choice === 3) && store.state.revision - 2 > store.state.compactedRevision)
       store.compact(store.state.revision - this.rng.below(3));
     if (choice === 4) {
       const id = BigInt(++this.#count);
       store.apply({ operation: { case: "leaseGrant", value: { ID: id, TTL: 60n } } });
       this.leases.add(id);
-      this.putPlain(`a/session-${id}`, id);
+      for (const key of leasedKeys(id)) this.putPlain(key, id);
     }
     const [lease] = this.leases;
     if (choice === 5 && lease !== undefined) {
-      if (this.rng.below(2) === 0) store.remove(`a/session-${lease}`);
+      if (this.rng.below(2) === 0) store.remove(leasedKeys(lease)[0]!);
       store.apply({ operation: { case: "leaseRevoke", value: { id: lease } } });
       this.leases.delete(lease);
-      this.now.delete(`a/session-${lease}`);
+      for (const key of leasedKeys(lease)) this.now.delete(key);
     }
     store.client = client;
   }
@@ -159,8 +160,15 @@ class World {
   /** The keys whose latest deletion was caused by another object's. */
   readonly cascaded = new Set<string>();
 
+  /** A new key makes a new deletion, even without a pause. */
+  deleteAgain(key: string) {
+    this.putPlain(key);
+    this.accidents.push(new Map());
+    this.remove(this.accidents.at(-1)!, key);
+  }
+
   async step() {
-    const choice = this.rng.below(6);
+    const choice = this.pick([0, 1, 2, 2, 3, 3, 4, 5]);
     const accident: Accident = new Map();
     const objects = [...this.now].filter(([, one]) => one.uid !== undefined && one.ownerUid === undefined);
     if (choice < 2) this.deploy();
@@ -168,6 +176,8 @@ class World {
     if (choice === 3) this.deletePlain(accident);
     if (choice > 3 && objects.length > 0) this.deleteObject(accident, this.pick(objects)[0]);
     this.accidents.push(accident);
+    const [key] = accident.keys();
+    if (choice === 3 && key !== undefined && this.rng.below(3) === 0) this.deleteAgain(key);
     this.background();
     await this.tick(this.rng.below(5) === 0 ? 3_600_000 : 10_000);
   }
@@ -229,7 +239,7 @@ test("an undelete restores the latest deletion exactly, from the history or the 
     await world.tick(0);
     for (let step = 0; step < 45; step++) {
       await world.step();
-      if (step % 3 !== 2) continue;
+      if (step % 2 === 0) continue;
       const [target, matches] = world.randomTarget();
       const expected = latestDeletion(world.accidents, matches);
       if (expected === undefined) {

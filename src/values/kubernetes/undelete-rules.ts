@@ -171,7 +171,8 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
   return [
     details?.isActive === true && "the Job had not finished, and will run again",
     details?.volumeKey !== undefined && volumeCaution(item, details.volumeKey, around),
-    details?.hasNodePort === true && "the API server needs a few minutes to reserve its node port again",
+    details?.hasNodePort === true &&
+      "its node port works at once, but a Service that is created in the next few minutes could take it",
     definition !== undefined &&
       !willExist(definition, around) &&
       `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,

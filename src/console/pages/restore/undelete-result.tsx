@@ -88,7 +88,7 @@ export function Undeleted({
           </LinkButton>
         )}
         <LinkButton href={previewHref(preview)} icon="git-compare">
-          Compare again
+          Preview again
         </LinkButton>
       </div>
     </>

@@ -1,11 +1,11 @@
 /** @jsxImportSource #console */
 /** The preview of an undelete, and the action that recreates the missing keys. */
 import type { Answer } from "../../../api/http/answer";
-import { plural } from "../../../base/text/format";
+import { countOf, plural } from "../../../base/text/format";
 import { listedKeysMax } from "../../../service/restore/key-groups";
 import type { Deletion, PlanReport } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
-import { NoticeBox } from "../../components/boxes";
+import { Disclosure, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Bytes, type Command, Commands, ExactTime, Fact, Facts } from "../../components/values";
@@ -19,6 +19,9 @@ import { intoFlag, previewCommand, searchOf, targetOf } from "./deletion-search"
 import { EffectSection, KeyList } from "./effects";
 import { Screen, StepButtons } from "./flow";
 import { bytesOfKey, RemarkList } from "./undelete-result";
+
+/** Bounds the time to render the page. */
+const keysMax = 200;
 
 function undeleteCommands(request: PageRequest): Command[] {
   const preview = previewOf(request);
@@ -41,7 +44,7 @@ export const undeletePage: Page = {
       return deletionContent(request, searchOf(preview), { text: preview.error, isCanceled });
     }
     if (preview.facts === undefined) return seeOther(previewHref(preview, "/progress"));
-    const { deletion, ...plan } = await services.undeletes.preview(preview.id, listedKeysMax, call);
+    const { deletion, ...plan } = await services.undeletes.preview(preview.id, keysMax, call);
     const into = intoFlag(request);
     return {
       title: `Preview: undelete ${targetText(deletion.target)}`,
@@ -111,18 +114,33 @@ function DeletionFacts(props: {
   return (
     <Facts>
       <Fact label="Source">{props.source}</Fact>
-      <Fact label="Keys as of revision">{revision}</Fact>
+      {!props.source.includes(`revision ${revision}`) && <Fact label="Keys as of revision">{revision}</Fact>}
       {timeMs !== undefined && (
         <Fact label="Deletion began">
           <ExactTime atMs={timeMs} nowMs={props.nowMs} />
         </Fact>
       )}
       {(timeMs ?? writer) !== undefined && (
-        <Fact label="Writer">
+        <Fact label="Deleted by">
           <WriterName writer={writer} />
         </Fact>
       )}
     </Facts>
+  );
+}
+
+function CreatedKeys({ of, count }: { readonly of: PlanReport["create"]; readonly count: number }): Html {
+  const keys = of.map((key) => <Bytes of={bytesOfKey(key)} />);
+  const furtherCount = count - listedKeysMax;
+  return (
+    <div>
+      <KeyList count={Math.min(count, listedKeysMax)} first={keys.slice(0, listedKeysMax)} />
+      {furtherCount > 0 && (
+        <Disclosure summary={`and ${countOf(furtherCount)} more`}>
+          <KeyList count={furtherCount} first={keys.slice(listedKeysMax)} />
+        </Disclosure>
+      )}
+    </div>
   );
 }
 
@@ -136,12 +154,7 @@ function Plan({ of: { counts, create, skipped, cautions, notes } }: { readonly o
           icon="plus"
           help="Deleted, and still missing"
         >
-          <KeyList
-            count={counts.create}
-            first={create.map((key) => (
-              <Bytes of={bytesOfKey(key)} />
-            ))}
-          />
+          <CreatedKeys of={create} count={counts.create} />
         </EffectSection>
       )}
       {counts.skipped > 0 && (
