@@ -76,7 +76,11 @@ test.concurrent("a cluster-scoped owner keeps its dependents in several namespac
 
 test.concurrent("a namespace keeps the objects that it owns, inside and outside of it", async () => {
   const [namespace, account] = await createNamespace(cluster, "owner");
-  const owned = [secret("owner/owned"), manifest(kinds.clusterRole, "of-namespace")];
+  const owned = [
+    secret("owner/owned"),
+    configMap("default/of-namespace"),
+    manifest(kinds.clusterRole, "of-namespace"),
+  ];
   const objects = [namespace, account];
   for (const one of owned)
     objects.push(await cluster.create({ ...one, metadata: { ...one.metadata, ...ownedBy(namespace) } }));
