@@ -163,6 +163,18 @@ test("lost volumes and unfinished Jobs are named", async () => {
   ]);
 });
 
+test("a dependent that the garbage collector would look up in its cache of deleted owners is named", async () => {
+  const database = inShop("example.com/databases");
+  const store = afterDeletion({
+    [database]: {},
+    [inShop("secrets", "current")]: { owner: database },
+    [inShop("secrets", "old")]: { owner: database, ownerVersion: "example.com/v1beta1" },
+  });
+  expect((await store.plan(shop))!.cautions).toEqual([
+    { key: inShop("secrets", "old"), text: expect.stringContaining("restart kube-controller-manager") },
+  ]);
+});
+
 test("a deletion that is still running is rejected", async () => {
   const store = storeWith({
     [deployment]: {},

@@ -45,17 +45,21 @@ export interface ObjectFields {
   /** The key of the controller. Its UID is that key too, unless `ownerUid` is set. */
   readonly owner?: string | undefined;
   readonly ownerUid?: string | undefined;
+  /** By default, the API version that the owner has. */
+  readonly ownerVersion?: string;
   readonly isTerminating?: boolean;
   readonly spec?: object;
   readonly status?: object;
 }
 
+const pathOf = (key: string): string => key.slice(key.indexOf("/", 1) + 1);
+const typeOf = (key: string) => Object.entries(types).find(([one]) => pathOf(key).startsWith(`${one}/`));
+
 /** The object that belongs under `key`, whose prefix must have one segment. */
 export function objectJson(key: string, fields: ObjectFields = {}): string {
-  const { uid = key, owner, ownerUid = owner, isTerminating, spec, status } = fields;
-  const path = key.slice(key.indexOf("/", 1) + 1);
-  const [resource, [apiVersion, kind]] = Object.entries(types).find(([one]) => path.startsWith(`${one}/`))!;
-  const [name, namespace] = path
+  const { uid = key, owner, ownerUid = owner, ownerVersion, isTerminating, spec, status } = fields;
+  const [resource, [apiVersion, kind]] = typeOf(key)!;
+  const [name, namespace] = pathOf(key)
     .slice(resource.length + 1)
     .split("/")
     .toReversed();
@@ -64,7 +68,14 @@ export function objectJson(key: string, fields: ObjectFields = {}): string {
     namespace,
     uid,
     deletionTimestamp: isTerminating === true ? "2030-01-01T00:00:00Z" : undefined,
-    ownerReferences: owner && [{ name: owner.split("/").at(-1), uid: ownerUid, controller: true }],
+    ownerReferences: owner && [
+      {
+        name: owner.split("/").at(-1),
+        uid: ownerUid,
+        apiVersion: ownerVersion ?? typeOf(owner)?.[1][0],
+        controller: true,
+      },
+    ],
   };
   return JSON.stringify({ apiVersion, kind, metadata, spec, status });
 }

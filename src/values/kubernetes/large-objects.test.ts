@@ -24,7 +24,7 @@ const jsonOf = (value: object) => Buffer.from(JSON.stringify(value));
 
 const key = "/registry/example.com/databases/shop/main";
 const [apiVersion, kind] = ["example.com/v1", "Database"];
-const ownerReferences = [{ controller: true, name: "web", uid: "u0" }];
+const ownerReferences = [{ apiVersion: "apps/v1", controller: true, name: "web", uid: "u0" }];
 const metadata = { name: "main", namespace: "shop", ownerReferences, uid: "u1" };
 const spec = {
   metadata: { uid: "other" },
@@ -34,7 +34,7 @@ const spec = {
 const expected = {
   type: "Database.example.com",
   uid: "u1",
-  owners: [{ name: "web", uid: "u0", isController: true }],
+  owners: [{ name: "web", uid: "u0", apiVersion: "apps/v1", isController: true }],
 };
 
 test.each([

@@ -14,10 +14,11 @@ const podKey = "/tenant/one/pods/namespaceValue/nameValue";
 test("protobuf and JSON give the same metadata", () => {
   const expected = {
     type: "Pod",
+    apiVersion: "v1",
     prefix: "/tenant/one/",
     namespace: "namespaceValue",
     uid: "uidValue",
-    owners: [{ name: "nameValue", uid: "uidValue", isController: true }],
+    owners: [{ name: "nameValue", uid: "uidValue", apiVersion: "apiVersionValue", isController: true }],
     isTerminating: true,
     isEncrypted: false,
   };

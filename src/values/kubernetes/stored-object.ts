@@ -14,6 +14,7 @@ export interface Owner {
   /** A binary string, like the last segment of the owner's key. */
   readonly name: string;
   readonly uid: string;
+  readonly apiVersion: string;
   readonly isController: boolean;
 }
 
@@ -21,6 +22,7 @@ export interface Owner {
 export interface StoredObject {
   /** The kind and its API group, such as "Service" or "Job.batch". */
   readonly type: string;
+  readonly apiVersion: string;
   /** The API server's `--etcd-prefix`, with a final slash. */
   readonly prefix: string;
   readonly namespace: string;
@@ -31,8 +33,10 @@ export interface StoredObject {
   readonly isEncrypted: boolean;
 }
 
-interface Metadata extends Pick<StoredObject, "namespace" | "uid" | "owners" | "isTerminating"> {
-  readonly apiVersion: string;
+interface Metadata extends Pick<
+  StoredObject,
+  "apiVersion" | "namespace" | "uid" | "owners" | "isTerminating"
+> {
   readonly kind: string;
   readonly name: string;
 }
@@ -60,13 +64,14 @@ export function storedObjectOf(key: string, value: Uint8Array): StoredObject | u
   const prefix = prefixOfObject(key, { group, namespace, name });
   if (prefix === undefined) return undefined;
   const type = group === "" ? kind : `${kind}.${group}`;
-  return { type, prefix, namespace, uid, owners, isTerminating, isEncrypted: false };
+  return { type, apiVersion, prefix, namespace, uid, owners, isTerminating, isEncrypted: false };
 }
 
 function encryptedObjectOf(key: string): StoredObject {
   const [ofNamespace, ofDefinition] = [prefixOfNamespace(key), prefixOfDefinition(key)];
   return {
     type: ofNamespace !== undefined ? namespaceType : ofDefinition !== undefined ? definitionType : "",
+    apiVersion: "",
     prefix: ofNamespace ?? ofDefinition ?? "",
     namespace: "",
     uid: "",
@@ -165,6 +170,7 @@ function protobufMetadata(value: Uint8Array): Metadata {
     owners: objectMeta.messages(13, 6).map((reference) => ({
       name: reference.text(3),
       uid: reference.text(4),
+      apiVersion: reference.text(5),
       isController: reference.isSet(6),
     })),
   };
@@ -185,6 +191,7 @@ function decodedMetadata(object: unknown): Metadata | undefined {
     owners: (Array.isArray(ownerReferences) ? ownerReferences.filter(isRecord) : []).map((reference) => ({
       name: text(reference["name"]),
       uid: text(reference["uid"]),
+      apiVersion: text(reference["apiVersion"]),
       isController: reference["controller"] === true,
     })),
   };

@@ -176,7 +176,17 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
     definition !== undefined &&
       !willExist(definition, around) &&
       `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,
+    namesOwnerInOtherVersion(item, around) &&
+      "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => text !== false);
+}
+
+/** The garbage collector checks such a reference in its cache of deleted owners, whatever the order of the writes. */
+function namesOwnerInOtherVersion({ object }: Described, around: Surroundings): boolean {
+  return object!.owners.some(({ uid, apiVersion }) => {
+    const owner = around.ownerOf(uid);
+    return owner !== undefined && owner.isContext !== true && owner.object!.apiVersion !== apiVersion;
+  });
 }
 
 function volumeCaution(claim: Described, key: string, around: Surroundings): string | false {
