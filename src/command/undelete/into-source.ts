@@ -70,9 +70,10 @@ export class IntoSource implements Destination {
             read: (keys) => keys.map((key) => versions.get(key)!),
             commit: async (txn) => {
               if (exitCode !== undefined) throw new Failure(exitCode, "the undelete was canceled");
-              return (await this.source.call("txn", txn)).succeeded;
+              return this.source.commit(txn);
             },
             progress: () => report(tally.written, createdKeysOf(plan)),
+            space: () => this.source.space(),
             oversized,
           },
           tally,

@@ -54,6 +54,7 @@ export class SourceCheck {
       throw refusal(
         "has stopped following, because its source was restored or replaced, so --into cannot be used; see keelson status",
       );
+    source.knownQuotaBytes = standby.source?.quotaBytes;
     return new SourceCheck(remote, client, source, standby.sourceClusterId);
   }
 

@@ -11,10 +11,12 @@ import {
 } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
+import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { inBatches, withinRate } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
 import type { Present } from "../../service/undelete/plan";
+import type { Space } from "../../service/undelete/space";
+import { putBytesOf } from "../../service/undelete/write";
 import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
 import { withIntoFlags } from "./into-flags";
@@ -23,11 +25,18 @@ type Pair = Pick<Version, "key" | "value">;
 
 /** Limits the values that are in memory at once. */
 const readKeysMax = 64;
+/** etcd's status counts a write only after its next commit, which by default comes within 100 ms. */
+const statusLagMs = 300;
+/** Within this share of the quota, an estimate of those writes is not good enough. */
+const closeShare = 0.25;
 
 const pairOf = ({ key, value }: KeyValue): Pair => ({ key: toBinaryString(key), value });
 
 export class SourceStore implements Present, Disposable {
   readonly url: string;
+  /** What the standby knows. etcd before 3.6 reports its quota only in its metrics. */
+  knownQuotaBytes: number | undefined;
+  #recentWrites: { readonly atMs: number; readonly bytes: number }[] = [];
   readonly #client: GrpcClient;
   readonly #options: CallOptions;
 
@@ -37,7 +46,7 @@ export class SourceStore implements Present, Disposable {
     this.#options = { timeoutMs, waitsWhileReceiving: true };
   }
 
-  call<Name extends "range" | "txn" | "leaseTimeToLive">(
+  call<Name extends "range" | "txn" | "leaseTimeToLive" | "status">(
     name: Name,
     request: RequestOf<Name>,
   ): Promise<ResponseOf<Name>> {
@@ -69,6 +78,31 @@ export class SourceStore implements Present, Disposable {
 
   async hasLease(ID: bigint): Promise<boolean> {
     return (await this.call("leaseTimeToLive", { ID })).TTL >= 0n;
+  }
+
+  async space(): Promise<Space | undefined> {
+    const status = await this.call("status", {}).catch((error: unknown) => {
+      // A user may be allowed to write keys, but not to read the status.
+      if (wasRefused(error, "permissionDenied", "userEmpty")) return undefined;
+      throw error;
+    });
+    const quotaBytes = Number(status?.dbSizeQuota ?? 0) || (this.knownQuotaBytes ?? 0);
+    if (status === undefined || quotaBytes <= 0) return undefined;
+    const nowMs = performance.now();
+    this.#recentWrites = this.#recentWrites.filter(({ atMs }) => nowMs - atMs < statusLagMs);
+    const pendingBytes = this.#recentWrites.reduce((sum, { bytes }) => sum + bytes, 0);
+    // etcd compares the whole file with its quota, including the free pages.
+    const reportedBytes = Number(status.dbSize);
+    if (pendingBytes === 0 || reportedBytes + pendingBytes < (1 - closeShare) * quotaBytes)
+      return { quotaBytes, freeBytes: quotaBytes - reportedBytes - pendingBytes };
+    await Bun.sleep(statusLagMs);
+    return this.space();
+  }
+
+  async commit(txn: TxnRequest): Promise<boolean> {
+    const { succeeded } = await this.call("txn", txn);
+    this.#recentWrites.push({ atMs: performance.now(), bytes: putBytesOf(txn) });
+    return succeeded;
   }
 
   /** Says that the source has failed, rather than the standby. A `Failure` already names its cause. */

@@ -228,7 +228,7 @@ export class Previews {
     this.#evictOldest();
     const prefix = ownerPrefixOf(member.id);
     const id = prefix + hex16(member.randomId()).slice(prefix.length);
-    const source = sourceOf(label);
+    const source = labelText(label);
     const begun = Promise.withResolvers<Held>();
     const job = jobs.start("open snapshot", call, async (context) =>
       this.#open(await begun.promise, load, context),
@@ -244,8 +244,18 @@ export class Previews {
 
   /** Opens a snapshot that is stored on this or another member. */
   openKept(info: SnapshotInfo, call: Call): Preview {
+    return this.open(this.#sourceOf(info), call);
+  }
+
+  /** Undefined if there is no stored snapshot of that name. */
+  async storedSource(name: string): Promise<FileSource | undefined> {
+    const info = await this.parts.snapshots.info(name);
+    return info && this.#sourceOf(info);
+  }
+
+  #sourceOf(info: SnapshotInfo): FileSource {
     const fetch: Fetch = (path, job) => this.#receive(this.#piecesOf(info, job), path);
-    return this.open({ label: info.name, origin: { kind: "snapshot", name: info.name }, fetch }, call);
+    return { label: info.name, origin: { kind: "snapshot", name: info.name }, fetch };
   }
 
   /**
@@ -335,7 +345,7 @@ export class Previews {
       const { facts, warnings, keys, source = preview.source } = await load(snapshot, file, job);
       held.preview = {
         ...preview,
-        source: sourceOf(source),
+        source: labelText(source),
         facts: { ...facts, keys: keys ?? (await this.#compare(snapshot, partOf(job, 2, 3))) },
         ...(warnings.length > 0 && { warnings }),
       };
@@ -650,7 +660,7 @@ export class Previews {
   }
 }
 
-function sourceOf(label: string): string {
+function labelText(label: string): string {
   return label.slice(0, sourceLengthMax).toWellFormed().replaceAll(/\p{C}/gu, "?");
 }
 

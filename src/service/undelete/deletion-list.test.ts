@@ -124,3 +124,49 @@ test("an encrypted namespace needs a time, and keys are quoted for the shell", a
     ["keelson undelete --namespace shop --prefix /registry/ --to-time TIME", 2],
   ]);
 });
+
+test("each row's command finds its keys: controlled objects in a range delete, long leases, and a user's APIService", async () => {
+  const store = withShop();
+  const [own, managed] = ["metrics", "group"].map(
+    (name) => `/registry/apiregistration.k8s.io/apiservices/v1.${name}`,
+  ) as [string, string];
+  store.putObject(`${replicaSet}-2`, { owner: deployment });
+  store.putObject(own);
+  store.putObject(managed, { spec: { label: "kube-aggregator.kubernetes.io/automanaged" } });
+  store.apply({ operation: { case: "leaseGrant", value: { ID: 77n, TTL: 3_000n } } });
+  for (const key of ["cache/1", "cache/2"]) store.put(key, "", 77n);
+  store.remove("/registry/replicasets/", "/registry/replicasets0");
+  for (const key of [own, managed, "cache/1", "cache/2"]) store.remove(key);
+  expect(await store.list()).toEqual([
+    ["keelson undelete --prefix cache/", 2],
+    [`keelson undelete ${own}`, 1],
+    ["keelson undelete --prefix /registry/replicasets/shop/", 2],
+  ]);
+  for (const name of ["cache/", "/registry/replicasets/shop/"])
+    expect((await store.plan({ kind: "prefix", name }))!.order).toHaveLength(2);
+});
+
+test("the deletions just before are reported, if they may belong to the same accident", async () => {
+  const store = withKeys(["t/a/1", "t/a/2", "t/b/1", "t/c/1", "t/c/2", "t/old"]);
+  store.removalsMax = 100;
+  store.remove("t/old");
+  store.nowMs += 60_000;
+  const first = store.state.revision + 1;
+  for (const name of "abc") store.remove(`t/${name}/`, `t/${name}0`);
+  expect(await store.find({ kind: "prefix", name: "t/" })).toMatchObject({
+    first: { keys: 2 },
+    earlier: { keys: 3, revision: first },
+  });
+
+  // As kubectl does with a manifest whose last item is the namespace.
+  const [map, other] = ["/registry/configmaps/shop/web", "/registry/configmaps/bank/shop"];
+  for (const key of [namespace, map, other, deployment]) store.putObject(key);
+  for (const key of [map, other]) store.remove(key);
+  const revision = store.state.revision - 1;
+  store.putObject(namespace, { isTerminating: true });
+  for (const key of [deployment, namespace]) store.remove(key);
+  expect(await store.find({ kind: "namespace", name: "shop" })).toMatchObject({
+    first: { firstKey: namespace },
+    earlier: { keys: 1, revision },
+  });
+});

@@ -1,8 +1,8 @@
 /** Finds the latest deletion of a target in what the retained history and the backups show, newest first. */
+import type { RestorePoint } from "../../backup/restore-plan";
 import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { RestorePoint } from "../../backup/restore-plan";
-import { type Instant, Period } from "./periods";
+import { type Instant, isShortlyBefore, Period, writerNameOf } from "./periods";
 import type { Removal } from "./removals";
 import type { Target } from "./target";
 
@@ -19,50 +19,93 @@ export type Evidence =
   /** Some of the target's keys that existed at `gap`. If one is gone now, it was deleted within the gap. */
   | { readonly kind: "gap"; readonly gap: Gap; readonly keys: readonly string[] };
 
-export type Finding =
-  | {
-      readonly kind: "exact";
-      readonly first: Removal;
-      readonly series: string | undefined;
-      /** True if the deletion began so close to the end of the evidence that it may have begun before. */
-      readonly mayBeEarlier: boolean;
-    }
-  | { readonly kind: "gap"; readonly gap: Gap }
-  | { readonly kind: "none" };
+/** What is still in the store. */
+export interface Survivors {
+  /** Whether a key that existed at `revision` has not been deleted since. */
+  hasSurvived(key: string, revision: Revision): boolean;
+  /** Whether it has not even been written since. */
+  isUnchanged(key: string, revision: Revision): boolean;
+  hasLease(id: bigint): boolean;
+}
 
-/** `hasSurvived` says whether a key that existed at a revision has not been deleted since. */
+interface ExactFinding {
+  readonly kind: "exact";
+  readonly first: Removal;
+  readonly series: string | undefined;
+  /** True if the deletion began so close to the end of the evidence that it may have begun before. */
+  readonly mayBeEarlier: boolean;
+  /** The same writer's removals just before, which count as another deletion, but may belong to the same accident. */
+  readonly earlier: (Instant & { readonly keys: number }) | undefined;
+}
+
+export type Finding = ExactFinding | { readonly kind: "gap"; readonly gap: Gap } | { readonly kind: "none" };
+
+/** The latest deletion, as far as the removals until now show it. */
+class Latest {
+  readonly period: Period;
+  #earlier: ExactFinding["earlier"];
+
+  /** Only the deletion of a prefix can have several removals. */
+  constructor(
+    last: Removal,
+    private series: string | undefined,
+    public mayGrow: boolean,
+  ) {
+    this.period = new Period(last);
+  }
+
+  /** Returns false if neither this removal nor an earlier one matters. */
+  offer(removal: Removal, series: string | undefined): boolean {
+    const { period } = this;
+    if (!isShortlyBefore(removal, this.#earlier ?? period.first)) return false;
+    if (writerNameOf(removal) !== writerNameOf(period.first)) return true;
+    this.mayGrow &&= period.extend(removal);
+    const { revision, timeMs, keys } = removal;
+    if (this.mayGrow) this.series = series;
+    else this.#earlier = { revision, timeMs, keys: keys + (this.#earlier?.keys ?? 0) };
+    return true;
+  }
+
+  finding(mayBeEarlier: boolean): Finding {
+    return {
+      kind: "exact",
+      first: this.period.first,
+      series: this.series,
+      mayBeEarlier,
+      earlier: this.#earlier,
+    };
+  }
+}
+
 export async function findLatest(
   target: Target,
   evidence: AsyncIterable<Evidence>,
-  hasSurvived: (key: string, revision: Revision) => boolean,
+  now: Survivors,
 ): Promise<Finding> {
-  let period: Period | undefined;
-  let series: string | undefined;
-  const found = (mayBeEarlier: boolean): Finding => ({
-    kind: "exact",
-    first: period!.first,
-    series,
-    mayBeEarlier,
-  });
+  const isPrefix = target.kind === "prefix";
+  let latest: Latest | undefined;
   try {
     for await (const one of evidence) {
       if (one.kind === "searched") {
-        if (period?.mayHaveBegunAt(one) === false) return found(false);
+        if (latest !== undefined && !(latest.mayGrow && latest.period.mayHaveBegunAt(one)))
+          return latest.finding(false);
       } else if (one.kind === "gap") {
-        const hasLoss = one.keys.some((key) => !hasSurvived(key, one.gap.revision));
-        if (period === undefined && hasLoss) return { kind: "gap", gap: one.gap };
-        if (period !== undefined) return found(true);
+        if (latest !== undefined) return latest.finding(true);
+        if (one.keys.some((key) => !now.hasSurvived(key, one.gap.revision)))
+          return { kind: "gap", gap: one.gap };
       } else {
-        if (period === undefined) period = new Period(one.removal);
-        else if (!period.offer(one.removal)) return found(false);
-        if (period.first === one.removal) series = one.series;
-        if (target.kind !== "prefix") return found(false);
+        const { removal, series } = one;
+        // In a backup, the lease may still have been alive.
+        if (isPrefix && removal.lease !== undefined && !now.hasLease(removal.lease)) continue;
+        if (latest === undefined) latest = new Latest(removal, series, isPrefix);
+        else if (!latest.offer(removal, series)) return latest.finding(false);
+        if (target.kind === "key") return latest.finding(false);
       }
     }
   } catch (error) {
-    throw period === undefined ? error : unknownStartError(period, error);
+    throw latest === undefined ? error : unknownStartError(latest.period, error);
   }
-  return period === undefined ? { kind: "none" } : found(true);
+  return latest?.finding(latest.mayGrow) ?? { kind: "none" };
 }
 
 function unknownStartError({ first }: Period, cause: unknown): Error {

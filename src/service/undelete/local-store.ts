@@ -1,18 +1,43 @@
 /** Reads this member's current keys for an undelete. The caller must have the root role. */
 import { pacer } from "../../api/pacer";
+import type { MemberWith } from "../../member/member";
+import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { StateMachine } from "../../state/state-machine";
 import type { StoredObject } from "../../values/kubernetes/stored-object";
+import type { Survivors } from "./evidence";
 import { versionsOf } from "./key-source";
 import type { Item, Present } from "./plan";
 import { isMeantBy, keyPages, readVersion } from "./removals";
 import type { HistoryHost, RetainedHistory } from "./retained-history";
+import type { Space } from "./space";
 import type { Target } from "./target";
 
 /** The garbage collector of Kubernetes is assumed to have finished if it has deleted nothing for this long. */
 const recentMs = 10_000;
 
-export function presentOf({ state }: HistoryHost, history: RetainedHistory): Present {
+export function survivorsOf(state: StateMachine): Survivors {
+  const liveEntryOf = (key: string): KeyEntry | undefined => {
+    const entry = state.store.index.find(key);
+    return entry?.live === true ? entry : undefined;
+  };
+  return {
+    hasSurvived: (key, revision) => (liveEntryOf(key)?.create ?? Infinity) <= revision,
+    isUnchanged: (key, revision) => (liveEntryOf(key)?.main ?? Infinity) <= revision,
+    hasLease: (id) => state.leases.info(id) !== undefined,
+  };
+}
+
+export function spaceOf({
+  state,
+  space,
+  options: { quotaBytes },
+}: MemberWith<"space" | "state">): Space | undefined {
+  if (quotaBytes < 0) return undefined;
+  return { quotaBytes, freeBytes: quotaBytes - (state.sizes().inUseBytes - space.uncountedBytes) };
+}
+
+export function presentOf(state: StateMachine, history: RetainedHistory, space: Space | undefined): Present {
   const source = history.at(history.newest);
   return {
     read: (keys) => versionsOf(source, keys),
@@ -21,6 +46,7 @@ export function presentOf({ state }: HistoryHost, history: RetainedHistory): Pre
         yield* versionsOf(source, keys);
     },
     hasLease: (id) => state.leases.info(id) !== undefined,
+    space: () => space,
   };
 }
 

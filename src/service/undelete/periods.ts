@@ -12,6 +12,12 @@ export interface Instant {
   readonly timeMs?: number | undefined;
 }
 
+export function isShortlyBefore(earlier: Instant, { revision, timeMs }: Instant): boolean {
+  return timeMs === undefined || earlier.timeMs === undefined
+    ? revision - earlier.revision <= pauseRevisionsMax
+    : timeMs - earlier.timeMs <= pauseMsMax;
+}
+
 /** Several API servers share the work of one Kubernetes client, so their removals have no distinct writer. */
 export function writerNameOf({ object, writer }: Removal): string {
   return object !== undefined || writer === undefined ? "" : `${writer.user} ${writer.address}`;
@@ -36,11 +42,7 @@ export class Period {
    * they are restored from one revision.
    */
   mayHaveBegunAt(earlier: Instant): boolean {
-    const { revision, timeMs } = this.first;
-    if (this.#createdBy >= earlier.revision) return false;
-    return timeMs === undefined || earlier.timeMs === undefined
-      ? revision - earlier.revision <= pauseRevisionsMax
-      : timeMs - earlier.timeMs <= pauseMsMax;
+    return this.#createdBy < earlier.revision && isShortlyBefore(earlier, this.first);
   }
 
   /** Adds an earlier removal of the same writer. Returns false if that belongs to another deletion. */

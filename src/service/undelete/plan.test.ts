@@ -217,9 +217,54 @@ test("a key returns with its lease, unless it is a lock that nobody would releas
   const store = new TestStore();
   store.apply({ operation: { case: "leaseGrant", value: { ID: 0xabn, TTL: 60n } } });
   for (const key of ["app/lock/ab", "app/service"]) store.put(key, "", 0xabn);
+  store.put("app/setting");
   store.remove("app/", "app0");
   const plan = (await store.plan({ kind: "prefix", name: "app/" }))!;
-  expect(plan).toMatchObject({ order: ["app/service"], skipped: [{ key: "app/lock/ab" }] });
+  expect(plan).toMatchObject({ order: ["app/service", "app/setting"], skipped: [{ key: "app/lock/ab" }] });
   await plan.write();
   expect(store.state.store.index.find("app/service")?.lease?.id).toBe(0xabn);
 });
+
+test("an object is skipped if the API server has dropped its encryption key or its version", async () => {
+  const [secret, database] = [inShop("secrets"), inShop("example.com/databases")];
+  const store = afterDeletion({ [secret]: encrypted, [database]: {} });
+  expect(await store.plan(shop)).toMatchObject({
+    skipped: [],
+    cautions: [
+      { key: secret, text: expect.stringContaining("must still have the encryption key aescbc:v1:key") },
+    ],
+  });
+  store.put("/registry/secrets/bank/a", "k8s:enc:aescbc:v1:newer:");
+  expect((await store.plan(shop))!.skipped).toEqual([
+    { key: secret, text: expect.stringContaining("may no longer have that key") },
+  ]);
+  store.put("/registry/secrets/bank/b", encrypted);
+  expect(await store.plan(shop)).toMatchObject({ skipped: [], cautions: [] });
+
+  const upgraded = storeWith({ [definitionKey]: { spec: { versions: [{ name: "v1" }] } }, [database]: {} });
+  upgraded.remove(database);
+  const skippedOf = async () => (await upgraded.plan({ kind: "key", name: database }))!.skipped;
+  expect(await skippedOf()).toEqual([]);
+  upgraded.putObject(definitionKey, { spec: { versions: [{ name: "v2" }] } });
+  expect(await skippedOf()).toEqual([{ key: database, text: expect.stringContaining("version v1") }]);
+});
+
+test.each([false, true])(
+  "under a prefix, only a deletion that began later is still running (standby: %p)",
+  async (isStandby) => {
+    const [stuck, map, claim] = [
+      "/registry/namespaces/stuck",
+      inShop("configmaps"),
+      inShop("persistentvolumeclaims"),
+    ];
+    const store = storeWith({ [stuck]: {}, [map]: {}, [claim]: {} });
+    store.isStandby = isStandby;
+    store.putObject(stuck, { isTerminating: true });
+    store.nowMs += 60_000;
+    store.remove(map);
+    const all = { kind: "prefix", name: "/registry/" } as const;
+    expect(await store.plan(all)).toMatchObject({ order: [map], rejection: undefined });
+    store.putObject(claim, { isTerminating: true });
+    expect((await store.plan(all))!.rejection).toContain(`still deleting ${claim}`);
+  },
+);

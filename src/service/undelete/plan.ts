@@ -3,7 +3,6 @@
  * for its own store, and `keelson undelete --into` for the source of a standby.
  */
 import { pacer } from "../../api/pacer";
-import { hexId } from "../../base/ids";
 import { servicesFolder } from "../../values/kubernetes/key-paths";
 import { detailsOf } from "../../values/kubernetes/object-details";
 import { storedObjectOf } from "../../values/kubernetes/stored-object";
@@ -11,6 +10,7 @@ import {
   cautionsOf,
   type Described,
   isBeingDeleted,
+  kindFolderOf,
   type Outcome,
   outcomeOf,
   parentsOf,
@@ -19,11 +19,15 @@ import {
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
 import type { Version } from "./key-source";
+import { isLockKey } from "./removals";
+import type { Space } from "./space";
 import { shown } from "./target";
 
 /** A key as it was before the deletion, without its value. */
 export interface Item extends Described {
   readonly lease: bigint;
+  /** The size of the key and its value. */
+  readonly bytes: number;
   /** True for an owner or a container that is not part of the deletion. */
   readonly isContext: boolean;
 }
@@ -34,6 +38,8 @@ export interface Present {
   read(keys: readonly string[], withValues: boolean): AsyncIterable<Pick<Version, "key" | "value">>;
   list(prefix: string): AsyncIterable<Pick<Version, "key" | "value">>;
   hasLease(id: bigint): boolean | Promise<boolean>;
+  /** Undefined if there is no quota, or if it is unknown. */
+  space(): Space | undefined | Promise<Space | undefined>;
 }
 
 export interface Remark {
@@ -46,6 +52,9 @@ export interface UndeletePlan {
   readonly rejection: string | undefined;
   /** The keys to create, in order. Their indexes are the `stages` of `values/kubernetes/undelete-rules.ts`. */
   readonly stages: readonly (readonly string[])[];
+  /** The size of those keys and their values, and the space for them. */
+  readonly bytes: number;
+  readonly space: Space | undefined;
   readonly existing: number;
   /** Objects that controllers recreate, that have expired, or whose own deletion had begun earlier. */
   readonly leftOut: number;
@@ -62,7 +71,8 @@ async function describe({ key, value }: Pick<Version, "key" | "value">): Promise
 }
 
 export async function itemOf(version: Version, isContext: boolean): Promise<Item> {
-  return { ...(await describe(version)), lease: version.lease, isContext };
+  const { key, value, lease } = version;
+  return { ...(await describe(version)), lease, bytes: key.length + value.length, isContext };
 }
 
 /** `isRecent` says that one of the keys was deleted in the last few seconds. */
@@ -97,18 +107,22 @@ export async function planUndelete(
   const byStage = Object.values(stages).map((): string[] => []);
   const stageByKey = new Map<string, number>();
   const cautions: Remark[] = [];
+  let bytes = 0;
   for (const item of created) {
     const { key, object } = item;
     const stage =
       object === undefined ? stages.others : stageOfObject(item, around, (one) => stageByKey.get(one));
     stageByKey.set(key, stage);
     byStage[stage]!.push(key);
+    bytes += item.bytes;
     if (object !== undefined) cautions.push(...cautionsOf(item, around).map((text) => ({ key, text })));
     await pace();
   }
   return {
     rejection: unfinished && stillRunningText(unfinished.key),
     stages: byStage,
+    bytes,
+    space: await present.space(),
     ...counts,
     skipped,
     cautions,
@@ -125,8 +139,7 @@ function withoutLease({ object }: Item): Outcome {
 
 /** The client of a lock or an election may have released it, or given up waiting, and would not delete the key again. */
 function asLock({ key, lease }: Item): Outcome | undefined {
-  const isLock = lease !== 0n && key.endsWith(`/${hexId(lease)}`);
-  return isLock
+  return isLockKey(key, lease)
     ? { kind: "skipped", reason: "it belongs to a lock or an election, which its client must acquire again" }
     : undefined;
 }
@@ -165,13 +178,46 @@ async function surroundingsOf(
         services.set(prefix + address, version.key);
       await pace();
     }
+  const encryptionKeys = await encryptionKeysNow(
+    items,
+    present,
+    (key) => before.get(key),
+    (key) => now.has(key),
+  );
   return {
+    encryptionKeysIn: (folder) => encryptionKeys.get(folder) ?? new Set(),
     before: (key) => before.get(key),
     ownerOf: (uid) => byUid.get(uid),
     now: (key) => now.get(key),
     outcomeOf: (key) => outcomes.get(key),
     serviceWith: (prefix, address) => services.get(prefix + address),
   };
+}
+
+/** Finds the encryption keys of the live objects of each kind that has missing encrypted objects. */
+async function encryptionKeysNow(
+  items: readonly Item[],
+  present: Present,
+  before: Surroundings["before"],
+  exists: (key: string) => boolean,
+): Promise<Map<string, Set<string>>> {
+  const pace = pacer();
+  const needed = new Map<string, Set<string>>();
+  for (const item of items) {
+    const { key, object } = item;
+    if (object?.isEncrypted === true && !exists(key))
+      needed.getOrInsert(kindFolderOf(item, { before }), new Set()).add(object.encryptionKey);
+    await pace();
+  }
+  const used = new Map<string, Set<string>>();
+  for (const [folder, encryptionKeys] of needed)
+    for await (const { key, value } of present.list(folder)) {
+      const object = storedObjectOf(key, value);
+      if (object?.isEncrypted === true) used.getOrInsert(folder, new Set()).add(object.encryptionKey);
+      if (encryptionKeys.isSubsetOf(used.get(folder) ?? new Set())) break;
+      await pace();
+    }
+  return used;
 }
 
 /**

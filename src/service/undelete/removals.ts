@@ -1,12 +1,12 @@
 /** Finds the writes in a store's history with which the deletion of a key began. */
-import type { Revision } from "../../base/ids";
+import { hexId, type Revision } from "../../base/ids";
 import type { Writer } from "../../state/history/writers";
 import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { parseRecord, recordValue } from "../../state/mvcc/record";
 import { type Slice, spend, type Steps } from "../../state/slices";
 import type { StateMachine } from "../../state/state-machine";
 import { hasController, isTransient } from "../../values/kubernetes/deletion-rules";
-import { prefixOfDefinition, prefixOfNamespace } from "../../values/kubernetes/key-paths";
+import { namespaceKeysOf, prefixOfDefinition, prefixOfNamespace } from "../../values/kubernetes/key-paths";
 import { namespaceType, type StoredObject, storedObjectOf } from "../../values/kubernetes/stored-object";
 import { boundsOf, mayBeOwnKey, type Target } from "./target";
 
@@ -20,8 +20,10 @@ export interface Removal {
   createdBy: Revision;
   /** Set if the only key is a Kubernetes object. `endedAt` is the revision of its tombstone, or Infinity. */
   object?: (StoredObject & { readonly endedAt: Revision }) | undefined;
-  /** Whether all these keys had a lease. */
-  isLeased: boolean;
+  /** Set if all these keys had a lease: that of the last one. */
+  lease?: bigint | undefined;
+  /** True for a single key with a short lease, such as a leader's key or a service's registration. */
+  isShortLived: boolean;
   timeMs?: number | undefined;
   writer?: Writer | undefined;
 }
@@ -34,14 +36,17 @@ interface IntactVersion {
 }
 
 export interface ScanOptions {
-  /** Keeps the dependents of other objects, which the list counts, and reads fewer values. */
+  /** Reports the dependents of other objects too, which the list counts, and reads fewer values. */
   readonly isForList?: boolean;
   /** Beyond this many removals, the older ones are dropped. */
   readonly removalsMax?: number;
+  /** Limits the scan to some of the target's keys. */
+  readonly only?: (key: string) => boolean;
 }
 
 /** Of a revision that deletes more keys, the further values are not read. */
 const readKeysMax = 1_000;
+const shortLeaseSecondsMax = 300;
 const pageKeys = 500;
 /** A slice takes about a millisecond. Reading a value counts as `valueCost` keys. */
 const sliceKeys = 2_000;
@@ -83,6 +88,10 @@ export function isMeantBy({ kind }: Target, object: StoredObject | undefined): b
   return kind === "key" || object === undefined || !(isTransient(object) || hasController(object));
 }
 
+/** Locks and elections name their keys after the lease. */
+export const isLockKey = (key: string, lease: bigint): boolean =>
+  lease !== 0n && key.endsWith(`/${hexId(lease)}`);
+
 export class RemovalScan {
   /** The scan covers the removals after this revision. It rises if there are too many. */
   after: Revision;
@@ -90,14 +99,20 @@ export class RemovalScan {
   readonly #slice: Slice = { keys: sliceKeys, left: sliceKeys };
   readonly #isForList: boolean;
   readonly #removalsMax: number;
+  readonly #only: (key: string) => boolean;
+  /** For a namespace: the removals of the objects in it. */
+  readonly #contents: RemovalScan | undefined;
   #scannedUntil: Revision;
 
   constructor(
     private readonly target: Target,
     after: Revision,
-    { isForList = false, removalsMax = 200_000 }: ScanOptions = {},
+    { isForList = false, removalsMax = 200_000, only = () => true }: ScanOptions = {},
   ) {
-    [this.#isForList, this.#removalsMax] = [isForList, removalsMax];
+    [this.#isForList, this.#removalsMax, this.#only] = [isForList, removalsMax, only];
+    const mayBeContent = (key: string): boolean => key.includes(`/${target.name}/`);
+    if (target.kind === "namespace")
+      this.#contents = new RemovalScan({ kind: "prefix", name: "/" }, after, { only: mayBeContent });
     this.after = this.#scannedUntil = after;
   }
 
@@ -106,11 +121,12 @@ export class RemovalScan {
     const since = this.#scannedUntil;
     if (until <= since) return;
     for (const keys of keyPages(state, this.target, since)) {
-      for (const key of keys) yield* this.#scanKey(state, key, since, until);
+      for (const key of keys.filter(this.#only)) yield* this.#scanKey(state, key, since, until);
       yield* spend(this.#slice, pageKeys);
       if (this.#byRevision.size > this.#removalsMax) yield* this.#dropOlderHalf();
     }
     this.#scannedUntil = until;
+    if (this.#contents !== undefined) yield* this.#contents.scan(state, until);
     const writerOf = state.keys.writerReader();
     for (const revision of this.#revisions()) {
       if (revision <= since) continue;
@@ -121,11 +137,18 @@ export class RemovalScan {
     }
   }
 
-  /** Leaves out the release of locks, unless the target is that key. */
+  /** For a namespace, yields only its latest removal, and then those of its objects before that. */
   *newestFirst(): Generator<Removal> {
     for (const revision of this.#revisions().toReversed()) {
       const removal = this.#byRevision.get(revision)!;
-      if (this.target.kind !== "prefix" || !removal.isLeased || removal.keys > 1) yield removal;
+      if (removal.isShortLived) continue;
+      // A removal of several keys has no `object`. It is the work of a user, whatever the keys are.
+      if (this.#isForList || removal.object === undefined || isMeantBy(this.target, removal.object))
+        yield removal;
+      if (this.#contents === undefined) continue;
+      for (const one of this.#contents.newestFirst())
+        if (one.revision < revision && namespaceKeysOf(one.firstKey).includes(removal.firstKey)) yield one;
+      return;
     }
   }
 
@@ -193,22 +216,26 @@ export class RemovalScan {
     endedAt: Revision,
   ): void {
     const { create, lease, object } = version;
-    const isWanted = this.#isForList
-      ? object === undefined || !isTransient(object)
-      : isMeantBy(this.target, object);
-    const hasExpired = lease !== 0n && state.leases.info(lease) === undefined;
-    if (!isWanted || (hasExpired && this.target.kind === "prefix")) return;
-    const isLeased = lease !== 0n;
+    const granted = lease === 0n ? undefined : state.leases.info(lease);
+    const isRoutine =
+      (object !== undefined && isTransient(object)) ||
+      isLockKey(key, lease) ||
+      (lease !== 0n && granted === undefined);
+    if (this.target.kind === "prefix" ? isRoutine : !isMeantBy(this.target, object)) return;
+    const leaseIfAny = lease === 0n ? undefined : lease;
     const removal = this.#byRevision.get(revision);
     if (removal === undefined) {
-      const first = { revision, keys: 1, firstKey: key, lastKey: key, createdBy: create, isLeased };
-      this.#byRevision.set(revision, { ...first, object: object && { ...object, endedAt } });
+      const first = { revision, keys: 1, firstKey: key, lastKey: key, createdBy: create, lease: leaseIfAny };
+      const isShortLived =
+        this.target.kind === "prefix" && (granted?.grantedTtlSeconds ?? Infinity) <= shortLeaseSecondsMax;
+      this.#byRevision.set(revision, { ...first, isShortLived, object: object && { ...object, endedAt } });
       return;
     }
     removal.keys++;
     removal.lastKey = key;
     removal.createdBy = Math.max(removal.createdBy, create);
-    removal.isLeased &&= isLeased;
+    removal.lease &&= leaseIfAny;
+    removal.isShortLived = false;
     removal.object = undefined;
   }
 }

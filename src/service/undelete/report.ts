@@ -7,6 +7,7 @@ import type { Writer } from "../../state/history/writers";
 import { stages } from "../../values/kubernetes/undelete-rules";
 import type { Tally } from "../kv/batches";
 import type { Remark, UndeletePlan } from "./plan";
+import { spaceNote } from "./space";
 import type { Target } from "./target";
 import { createdKeysOf } from "./write";
 
@@ -80,7 +81,8 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
         `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked.`,
       plan.stages[stages.ofUnwatchedOwners]!.length > 0 &&
         "The undelete pauses for about a minute, until the garbage collector of Kubernetes watches the restored definition again.",
-    ].filter((note) => note !== false),
+      spaceNote(plan.bytes, plan.space),
+    ].filter((note) => typeof note === "string"),
     ...(rejection !== undefined && { rejection }),
   };
 }

@@ -1,11 +1,13 @@
 /** Selects the keys of a deletion from the state just before it began. */
 import { GrpcCode, StoreError } from "../../base/errors";
+import type { Revision } from "../../base/ids";
 import { countOf } from "../../base/text/format";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../state/mvcc/scans";
 import { DependentScope } from "../../values/kubernetes/deletion-rules";
 import { containerKeysOf, lastSegmentOf } from "../../values/kubernetes/key-paths";
 import { namespaceType, type StoredObject, storedObjectOf } from "../../values/kubernetes/stored-object";
+import type { Survivors } from "./evidence";
 import { type KeySource, versionsOf } from "./key-source";
 import { boundsOf, mayBeOwnKey, shown, type Target, targetText } from "./target";
 
@@ -14,14 +16,14 @@ export interface Selection {
   readonly keys: readonly string[];
   /** The owners and containers of those keys that are not selected themselves. They are only read. */
   readonly context: readonly string[];
-  /** How many keys under a prefix are not listed, because they have not been deleted. */
+  /** How many keys under a prefix are not listed, because they have not changed. */
   readonly survivors: number;
 }
 
 export interface SelectionParts {
   readonly source: KeySource;
-  /** Whether a key of the source has not been deleted since. */
-  readonly hasSurvived: (key: string) => boolean;
+  readonly revision: Revision;
+  readonly now: Survivors;
   /** Set on a standby, which may not have received the deletion of a key yet. */
   readonly listsSurvivors: boolean;
   readonly pace: () => Promise<void>;
@@ -63,13 +65,15 @@ async function* objectsIn(
 
 const below = (prefix: string): Bounds => ({ low: prefix, high: prefixEndOf(prefix) });
 
-/** `pointText` names the revision of the source, for errors. */
-export async function select(parts: SelectionParts, target: Target, pointText: string): Promise<Selection> {
+export async function select(parts: SelectionParts, target: Target): Promise<Selection> {
+  const { now, revision } = parts;
+  const pointText = `revision ${revision}`;
   const selected: Objects = new Map();
   let survivors = 0;
   const isPrefix = target.kind === "prefix";
   const isWanted = (key: string): boolean => {
-    if (!isPrefix || parts.listsSurvivors || !parts.hasSurvived(key)) return mayBeOwnKey(target, key);
+    // A key that was only updated may have got a `deletionTimestamp`, which the plan must see.
+    if (!isPrefix || parts.listsSurvivors || !now.isUnchanged(key, revision)) return mayBeOwnKey(target, key);
     survivors++;
     return false;
   };
@@ -84,7 +88,7 @@ export async function select(parts: SelectionParts, target: Target, pointText: s
     );
   if (!isPrefix) requireIntact(target, selected, pointText);
   // Under a prefix, an object that was not deleted does not bring back the dependents that it has lost since.
-  await addDependents(parts, selected, (key) => !isPrefix || !parts.hasSurvived(key));
+  await addDependents(parts, selected, (key) => !isPrefix || !now.hasSurvived(key, revision));
   return { keys: [...selected.keys()], context: await contextOf(parts, selected), survivors };
 }
 
@@ -114,7 +118,7 @@ async function addDependents(
   }
   // Of the keys outside a scope, only those that have been deleted are worth reading. A namespace can own any of them.
   const isCandidate = (scope: DependentScope) => (key: string) =>
-    scope.includes(key) || !parts.hasSurvived(key);
+    scope.includes(key) || !parts.now.hasSurvived(key, parts.revision);
   // A parent is named by its UID if it is an owner, and by its key if it is a container.
   const children = new Map<string, (readonly [string, StoredObject | undefined])[]>();
   for (const scope of scopes.values())

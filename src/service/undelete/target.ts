@@ -35,6 +35,11 @@ export function boundsOf({ kind, name, apiPrefix }: Target): Bounds {
 export const mayBeOwnKey = ({ kind, name }: Target, key: string): boolean =>
   kind !== "namespace" || isKeyOfNamespace(key, name);
 
+export function isOwnKey(target: Target, key: string): boolean {
+  const { low, high } = boundsOf(target);
+  return key >= low && (high === undefined || key < high) && mayBeOwnKey(target, key);
+}
+
 /** `flags` must be quoted already. Returns undefined for a name that a shell cannot pass. */
 export function undeleteCommandOf(
   { kind, name, apiPrefix }: Target,

@@ -12,7 +12,7 @@ import { searchBackups } from "./backup-search";
 import { listDeletions, listedCommandOf } from "./deletion-list";
 import { type Evidence, findLatest } from "./evidence";
 import { versionsOf } from "./key-source";
-import { presentOf } from "./local-store";
+import { presentOf, survivorsOf } from "./local-store";
 import { type Item, itemOf, planUndelete } from "./plan";
 import { type HistoryHost, RetainedHistory } from "./retained-history";
 import { select } from "./selection";
@@ -34,6 +34,7 @@ const types = {
   jobs: ["batch/v1", "Job"],
   clusterroles: ["rbac.authorization.k8s.io/v1", "ClusterRole"],
   "apiextensions.k8s.io/customresourcedefinitions": ["apiextensions.k8s.io/v1", "CustomResourceDefinition"],
+  "apiregistration.k8s.io/apiservices": ["apiregistration.k8s.io/v1", "APIService"],
   "example.com/databases": ["example.com/v1", "Database"],
 } as const;
 
@@ -88,6 +89,9 @@ const historyOf = (state: StateMachine): RetainedHistory =>
 export class TestStore extends TestCluster {
   /** The address of the client that writes. */
   client = "10.0.0.1";
+  isStandby = false;
+  /** Small, so that the tests need several scans. */
+  removalsMax = 3;
   readonly #folder = scratchDir("undelete");
   #databases = 0;
 
@@ -117,19 +121,13 @@ export class TestStore extends TestCluster {
     return rows.map((row) => [listedCommandOf(row), row.keys]);
   }
 
-  readonly #hasSurvived = (key: string, revision: number): boolean => {
-    const entry = this.state.store.index.find(key);
-    return entry?.live === true && entry.create <= revision;
-  };
-
   find(target: Target) {
-    return findLatest(target, this.#evidence(target), this.#hasSurvived);
+    return findLatest(target, this.#evidence(target), survivorsOf(this.state));
   }
 
   async *#evidence(target: Target): AsyncGenerator<Evidence> {
     using history = historyOf(this.state);
-    // A small limit, so that the tests need several scans.
-    yield* history.evidence(target, { removalsMax: 3 });
+    yield* history.evidence(target, { removalsMax: this.removalsMax });
     const order = {
       target,
       series: [],
@@ -169,15 +167,17 @@ export class TestStore extends TestCluster {
     using before = historyOf(state);
     using now = historyOf(this.state);
     const source = before.at(revision);
-    const hasSurvived = (key: string) => this.#hasSurvived(key, revision);
-    const { keys, context } = await select(
-      { source, hasSurvived, listsSurvivors: false, pace: before.pace },
-      target,
-      "",
-    );
+    const parts = {
+      source,
+      revision,
+      now: survivorsOf(this.state),
+      listsSurvivors: this.isStandby,
+      pace: before.pace,
+    };
+    const { keys, context } = await select(parts, target);
     const versions = await Array.fromAsync(versionsOf(source, [...keys, ...context]));
     const items: Item[] = await Promise.all(versions.map((one) => itemOf(one, context.includes(one.key))));
-    const plan = await planUndelete(items, presentOf(hostOf(this.state), now), isRecent);
+    const plan = await planUndelete(items, presentOf(this.state, now, undefined), isRecent);
     const read = (some: readonly string[]) => some.map((key) => versions.find((one) => one.key === key)!);
     /** Stops after `stagesMax` stages, as an interrupted run does. */
     const write = async (stagesMax = Infinity): Promise<void> => {
@@ -188,6 +188,7 @@ export class TestStore extends TestCluster {
             read,
             commit: async (value) => (this.apply({ operation: { case: "txn", value } }), true),
             progress() {},
+            space: () => undefined,
           },
           new Tally(),
         );

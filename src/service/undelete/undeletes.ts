@@ -8,16 +8,16 @@ import { Tally } from "../kv/batches";
 import type { KvService } from "../kv/kv";
 import { readOnlyRefusalOf } from "../read-only";
 import type { Preview } from "../restore/preview";
-import type { Previews } from "../restore/previews";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
-import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
-import { type OpenedDeletion, Opener, type OpenerParts, type WantedDeletion } from "./opener";
+import { objectsNow, presentOf, spaceOf, wasDeletedRecently } from "./local-store";
+import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
 import type { Instant } from "./periods";
 import { planUndelete, type UndeletePlan } from "./plan";
 import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
+import type { WantedDeletion } from "./search";
 import { targetText } from "./target";
 import { createdKeysOf, writePlan } from "./write";
 
@@ -40,7 +40,6 @@ export interface DeletedKeys {
 interface UndeletesParts extends OpenerParts {
   readonly kv: KvService;
   readonly jobs: Jobs;
-  readonly previews: Previews;
 }
 
 export const undeleteJobKind = "undelete";
@@ -114,6 +113,7 @@ export class Undeletes {
               if (job.canceled) throw refuse("canceled");
               return (await kv.txnResponse(txn, restoring)).succeeded;
             },
+            space: () => spaceOf(member),
             progress: () => job.progress(tally.written, createdKeysOf(plan)),
           },
           tally,
@@ -151,7 +151,7 @@ export class Undeletes {
     await member.linearizable();
     const isRecent = await wasDeletedRecently(member.state, items, member.logTimeMs());
     using history = new RetainedHistory(member, call);
-    const plan = await planUndelete(items, presentOf(member, history), isRecent);
+    const plan = await planUndelete(items, presentOf(member.state, history, spaceOf(member)), isRecent);
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly === undefined) return plan;
     return { ...plan, rejection: readOnly === "standby" ? standbyText : refusals[readOnly].text };

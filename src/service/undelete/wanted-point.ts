@@ -1,7 +1,7 @@
 /** Resolves the time or revision from which a user wants deleted keys back. */
 import { Problem } from "../../api/http/problem";
 import { futureProblem, parsePoint, type PointContext, resolvePoint } from "../browse/history-point";
-import type { WantedDeletion } from "./opener";
+import type { WantedDeletion } from "./search";
 
 /** A time stays a time if only the backups can resolve it. Throws a Problem if `text` is not a point in the past. */
 export async function wantedPointOf(

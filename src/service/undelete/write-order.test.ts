@@ -75,6 +75,7 @@ slowTest("an undelete can be canceled while it waits for the garbage collector",
     read: (keys: readonly string[]) => (read.push(...keys), []),
     commit: () => Promise.reject(new Error("canceled")),
     progress() {},
+    space: () => undefined,
   };
   await expect(writePlan(await planOf(store, definitionKey), writer, new Tally())).rejects.toThrow(
     "canceled",

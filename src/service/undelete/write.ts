@@ -4,7 +4,8 @@ import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { stages } from "../../values/kubernetes/undelete-rules";
 import { type Tally, txnOf, type Write, writeAll } from "../kv/batches";
 import type { Version } from "./key-source";
-import type { UndeletePlan } from "./plan";
+import type { Present, UndeletePlan } from "./plan";
+import { isLarge, requireSpace } from "./space";
 
 /**
  * How long API servers get to start serving a restored definition, and the garbage collector to see a restored owner.
@@ -20,6 +21,7 @@ export interface PlanWriter {
   /** Runs a transaction, and returns whether its conditions held. */
   commit(txn: TxnRequest): Promise<boolean>;
   progress(): void;
+  space: Present["space"];
   /** If set, collects the writes that are too large for the store, instead of failing. */
   readonly oversized?: Write[];
 }
@@ -27,16 +29,27 @@ export interface PlanWriter {
 export const createdKeysOf = (plan: UndeletePlan): number =>
   plan.stages.reduce((sum, { length }) => sum + length, 0);
 
+export const putBytesOf = ({ success }: TxnRequest): number =>
+  success.reduce(
+    (sum, { request: { case: kind, value } }) =>
+      sum + (kind === "requestPut" ? value.key.length + value.value.length : 0),
+    0,
+  );
+
 export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: Tally): Promise<void> {
   async function* writesOf(keys: readonly string[]): AsyncGenerator<Write> {
     for await (const { key, value, lease } of writer.read(keys))
       yield { key: fromBinaryString(key), value, lease, base: 0n };
   }
+  async function commit(txn: TxnRequest): Promise<boolean> {
+    if (isLarge(plan.bytes, plan.space)) requireSpace(putBytesOf(txn), await writer.space());
+    return writer.commit(txn);
+  }
   let previous: number | undefined;
   for (const [stage, keys] of plan.stages.entries()) {
     if (keys.length === 0) continue;
     await pause(pauseMsBetween(previous, stage), writer);
-    await writeAll(writesOf(keys), writer.commit, tally, writer.progress, writer.oversized);
+    await writeAll(writesOf(keys), commit, tally, writer.progress, writer.oversized);
     previous = stage;
   }
 }

@@ -12,8 +12,6 @@ const transientTypes = new Set([
   "IPAddress.networking.k8s.io",
   "CertificateSigningRequest.certificates.k8s.io",
   "VolumeAttachment.storage.k8s.io",
-  // The API server deletes one with the last definition of a group, and creates it again when that returns.
-  "APIService.apiregistration.k8s.io",
 ]);
 
 export const hasController = ({ owners }: StoredObject): boolean => owners.some((one) => one.isController);
@@ -22,7 +20,7 @@ export const isPod = ({ type }: StoredObject): boolean => type === "Pod";
 
 /** Whether the deletion of this object never indicates an accident, and is not counted as part of one. */
 export function isTransient(object: StoredObject): boolean {
-  return transientTypes.has(object.type) || (isPod(object) && hasController(object));
+  return transientTypes.has(object.type) || object.isAutomanaged || (isPod(object) && hasController(object));
 }
 
 /** Deleting a namespace or a definition deletes its contents, which do not name it as their owner. */

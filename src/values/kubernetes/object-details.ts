@@ -1,8 +1,9 @@
 /** The fields of Services, Jobs, claims and volumes that decide what happens when a deleted object returns. */
+import { parseJsonObject } from "../../base/text/json-object";
 import { isRecord } from "../field-diff";
 import { volumeKey } from "./key-paths";
 import { readObject } from "./object";
-import type { StoredObject } from "./stored-object";
+import { definitionType, type StoredObject } from "./stored-object";
 
 export interface Details {
   /** Of a Service: what only one Service can have, such as "cluster IP 10.96.0.7" and "node port 30080". */
@@ -16,6 +17,8 @@ export interface Details {
   readonly volumeKey?: string;
   /** Of a volume: the UID of its claim. */
   readonly claimUid?: string;
+  /** Of a definition: the names of its versions. */
+  readonly versions?: readonly string[];
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -57,11 +60,20 @@ const readers: Readonly<Record<string, (spec: Fields, status: Fields, prefix: st
   },
 };
 
+/** Definitions are stored as JSON, and many are too large for `readObject`. */
+function versionsOf(value: Uint8Array): Details | undefined {
+  const { versions } = fieldsOf(parseJsonObject(Buffer.from(value).toString())?.["spec"]);
+  return Array.isArray(versions)
+    ? { versions: versions.map((one) => fieldsOf(one)["name"]).filter(isText) }
+    : undefined;
+}
+
 /** Decodes `value` only if its type has details. */
 export async function detailsOf(
   { type, prefix }: StoredObject,
   value: Uint8Array,
 ): Promise<Details | undefined> {
+  if (type === definitionType) return versionsOf(value);
   if (!Object.hasOwn(readers, type)) return undefined;
   const decoded = await readObject(value);
   if (typeof decoded === "string") return undefined;

@@ -21,6 +21,8 @@ test("protobuf and JSON give the same metadata", () => {
     owners: [{ name: "nameValue", uid: "uidValue", apiVersion: "apiVersionValue", isController: true }],
     isTerminating: true,
     isEncrypted: false,
+    encryptionKey: "",
+    isAutomanaged: false,
   };
   expect([storedObjectOf(podKey, pod), storedObjectOf(podKey, podJson)]).toEqual([expected, expected]);
 });

@@ -31,6 +31,10 @@ export interface StoredObject {
   /** Whether the object has a `deletionTimestamp`. */
   readonly isTerminating: boolean;
   readonly isEncrypted: boolean;
+  /** The provider and the name of the key, such as "aescbc:v1:key1". */
+  readonly encryptionKey: string;
+  /** Whether this is an APIService that the API server maintains for a group of its own. */
+  readonly isAutomanaged: boolean;
 }
 
 interface Metadata extends Pick<
@@ -45,12 +49,14 @@ const protobufStart = "k8s\0";
 const encryptedStart = "k8s:enc:";
 /** Any client can store a fake object. This bounds the work for one message. */
 const fieldsMax = 20_000;
+const headerBytesMax = 512;
+const automanagedLabel = "kube-aggregator.kubernetes.io/automanaged";
 const identifyingMembers = ["apiVersion", "kind", "metadata"];
 
 /** Returns undefined unless an API server has stored `value` under `key`, which is a binary string. */
 export function storedObjectOf(key: string, value: Uint8Array): StoredObject | undefined {
   const start = toBinaryString(value.subarray(0, encryptedStart.length));
-  if (start === encryptedStart) return encryptedObjectOf(key);
+  if (start === encryptedStart) return encryptedObjectOf(key, value);
   const metadata = attempt(() => {
     if (start.startsWith(protobufStart)) return protobufMetadata(value);
     if (start.startsWith(cborStart)) return decodedMetadata(decodeCborMembers(value, identifyingMembers));
@@ -64,10 +70,24 @@ export function storedObjectOf(key: string, value: Uint8Array): StoredObject | u
   const prefix = prefixOfObject(key, { group, namespace, name });
   if (prefix === undefined) return undefined;
   const type = group === "" ? kind : `${kind}.${group}`;
-  return { type, apiVersion, prefix, namespace, uid, owners, isTerminating, isEncrypted: false };
+  const isAutomanaged =
+    type === "APIService.apiregistration.k8s.io" && bufferOf(value).includes(automanagedLabel);
+  return {
+    type,
+    apiVersion,
+    prefix,
+    namespace,
+    uid,
+    owners,
+    isTerminating,
+    isEncrypted: false,
+    encryptionKey: "",
+    isAutomanaged,
+  };
 }
 
-function encryptedObjectOf(key: string): StoredObject {
+function encryptedObjectOf(key: string, value: Uint8Array): StoredObject {
+  const header = toBinaryString(value.subarray(encryptedStart.length, headerBytesMax));
   const [ofNamespace, ofDefinition] = [prefixOfNamespace(key), prefixOfDefinition(key)];
   return {
     type: ofNamespace !== undefined ? namespaceType : ofDefinition !== undefined ? definitionType : "",
@@ -78,6 +98,8 @@ function encryptedObjectOf(key: string): StoredObject {
     owners: [],
     isTerminating: false,
     isEncrypted: true,
+    encryptionKey: header.split(":", 3).join(":"),
+    isAutomanaged: false,
   };
 }
 

@@ -5,7 +5,7 @@
 import { fromBinaryString } from "../../base/bytes";
 import { plainLine } from "../visible";
 import { hasController, isContainer, isPod } from "./deletion-rules";
-import { definitionKeysOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
+import { definitionKeysOf, folderOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
 import type { Details } from "./object-details";
 import { definitionType, namespaceType, type StoredObject } from "./stored-object";
 
@@ -29,6 +29,8 @@ export interface Surroundings {
   outcomeOf(key: string): Outcome["kind"] | undefined;
   /** The key of the Service that has this address now. */
   serviceWith(prefix: string, address: string): string | undefined;
+  /** The encryption keys that the live objects in a {@link kindFolderOf} use. May stop once those needed are found. */
+  encryptionKeysIn(folder: string): ReadonlySet<string>;
 }
 
 /** A key is "left out" if that is what the user wants anyway. It is "skipped" if it is wanted but cannot return. */
@@ -60,18 +62,52 @@ const shown = (key: string): string => plainLine(fromBinaryString(key));
 const ownersOf = ({ object }: Described, around: Surroundings): (Described | undefined)[] =>
   (object?.owners ?? []).map(({ uid }) => around.ownerOf(uid));
 
-function containerOf(keys: readonly string[], type: string, around: Surroundings): Described | undefined {
+function containerOf(
+  keys: readonly string[],
+  type: string,
+  around: Pick<Surroundings, "before">,
+): Described | undefined {
   return keys.map((key) => around.before(key)).find((one) => one?.object?.type === type);
 }
 
-const namespaceOf = ({ key }: Described, around: Surroundings): Described | undefined =>
+const namespaceOf = ({ key }: Described, around: Pick<Surroundings, "before">): Described | undefined =>
   containerOf(namespaceKeysOf(key), namespaceType, around);
 
 const definitionOf = ({ key }: Described, around: Surroundings): Described | undefined =>
   containerOf(definitionKeysOf(key), definitionType, around);
 
-const willExist = ({ key }: Described, around: Surroundings): boolean =>
-  around.now(key) !== undefined || around.outcomeOf(key) === "create";
+function willExist({ key }: Described, around: Surroundings): boolean {
+  const now = around.now(key);
+  return now === undefined ? around.outcomeOf(key) === "create" : now.object?.isTerminating !== true;
+}
+
+const absenceOf = ({ key }: Described, around: Surroundings): string =>
+  around.now(key) === undefined ? "does not exist" : "is being deleted";
+
+/** The prefix of all objects of the item's kind. */
+export function kindFolderOf(item: Described, around: Pick<Surroundings, "before">): string {
+  const folder = folderOf(item.key);
+  return namespaceOf(item, around) === undefined ? folder : folderOf(folder.slice(0, -1));
+}
+
+/** One object that the API server cannot read makes every list of its kind fail, and cannot be deleted with kubectl. */
+function whyUnreadable(item: Described, around: Surroundings): string | undefined {
+  const { object } = item;
+  if (object === undefined) return undefined;
+  if (object.isEncrypted) {
+    const used = around.encryptionKeysIn(kindFolderOf(item, around));
+    if (used.size === 0 || used.has(object.encryptionKey)) return undefined;
+    return (
+      `no other object of its kind is encrypted with ${shown(object.encryptionKey)}, so the API server may no longer ` +
+      "have that key; let it write one such object with that key first"
+    );
+  }
+  const definition = definitionOf(item, around);
+  const versions = definition && around.now(definition.key)?.details?.versions;
+  const version = lastSegmentOf(object.apiVersion);
+  if (versions === undefined || versions.includes(version)) return undefined;
+  return `it is stored as version ${shown(version)}, which its definition no longer has; add that version again first`;
+}
 
 /** The keys whose outcome must be decided before that of `item`. */
 export function parentsOf(item: Described, around: Surroundings): Described[] {
@@ -100,9 +136,10 @@ function outcomeByOwners(item: Described, around: Surroundings): Outcome | undef
   );
   if (lost.length === 0 || lost.length < owners.length) return undefined;
   if (lost.some((owner) => isRecreatedByController(owner, around))) return { kind: "left-out" };
-  const { key } = lost[0]!;
+  const owner = lost[0]!;
+  const { key } = owner;
   if (around.outcomeOf(key) === "left-out") return { kind: "left-out" };
-  const state = around.now(key) === undefined ? "does not exist" : "was recreated with another UID";
+  const state = willExist(owner, around) ? "was recreated with another UID" : absenceOf(owner, around);
   return { kind: "skipped", reason: `its owner ${shown(key)} ${state}` };
 }
 
@@ -112,7 +149,12 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   if (object?.isTerminating === true || isRecreatedByController(item, around)) return { kind: "left-out" };
   const namespace = namespaceOf(item, around);
   if (namespace !== undefined && !willExist(namespace, around))
-    return { kind: "skipped", reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist` };
+    return {
+      kind: "skipped",
+      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} ${absenceOf(namespace, around)}`,
+    };
+  const unreadable = whyUnreadable(item, around);
+  if (unreadable !== undefined) return { kind: "skipped", reason: unreadable };
   for (const address of details?.addresses ?? []) {
     const holder = around.serviceWith(object!.prefix, address);
     if (holder !== undefined)
@@ -175,7 +217,10 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     definition !== undefined &&
       !willExist(definition, around) &&
-      `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,
+      `its definition ${shown(definition.key)} ${absenceOf(definition, around)}, so the API server does not serve it`,
+    item.object!.isEncrypted &&
+      around.encryptionKeysIn(kindFolderOf(item, around)).size === 0 &&
+      `the API server must still have the encryption key ${shown(item.object!.encryptionKey)}, or it cannot list any object of this kind`,
     namesOwnerInOtherVersion(item, around) &&
       "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => text !== false);
@@ -205,10 +250,11 @@ function volumeCaution(claim: Described, key: string, around: Surroundings): str
  */
 export function isBeingDeleted(item: Described, around: Surroundings, isRecent: boolean): boolean {
   const [before, now] = [item.object, around.now(item.key)];
-  if (before === undefined || now?.object === undefined) return false;
+  // An object that was terminating before belongs to an earlier deletion.
+  if (before === undefined || before.isTerminating || now?.object === undefined) return false;
   // A terminating container deletes its contents, even if it is not the one that was selected.
   if (isContainer(before)) return now.object.isTerminating;
-  if (before.isTerminating || isReplaced(item, around) || isRecreatedByController(item, around)) return false;
+  if (isReplaced(item, around) || isRecreatedByController(item, around)) return false;
   if (now.object.isTerminating) return true;
   const owners = ownersOf(now, around);
   const awaitsCollection =

@@ -1,5 +1,6 @@
 /** `keelson undelete --into`, from a standby into a real etcd. */
 import { expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { runCommand } from "../../rest/commands";
@@ -192,4 +193,59 @@ test("--into plans again after the confirmation", async () => {
   expect(await child.exited).toBe(3);
   await until("the skipped key is named", () => screen.includes("app/leased: its lease has expired"));
   expect(await valuesOf(source)).toEqual({ "app/0": "newer", "app/1": "v" });
+});
+
+test.each(["etcd", "Keelson"])("an undelete stops before it exceeds the quota of %s", async (software) => {
+  await using stage = new Stage();
+  const flags = ["--quota-backend-bytes=20000000"];
+  const store = await stage.own(software === "etcd" ? quickEtcd({ flags }) : startKeelson({ flags }));
+  const client = stage.client(store.url);
+  const standby = software === "etcd" ? await startStandby(stage, store.url) : undefined;
+  for (let at = 0; at < 24; at++)
+    await client.call("put", { key: bytes(`app/${at}`), value: randomBytes(500_000) });
+  await deleteApp(client);
+  if (standby !== undefined) await untilCaughtUp(standby);
+  // etcd's status counts the writes only after its next commit.
+  await Bun.sleep(300);
+  const run = () => undelete((standby ?? store).url, "--yes", ...(standby ? [`--into=${store.url}`] : []));
+  for (let runs = 0; runs < 2; runs++)
+    expect(await run()).toMatchObject({
+      code: 1,
+      out: expect.stringContaining("The undelete stops before the store is full"),
+      error: expect.stringContaining("increase --quota-backend-bytes first"),
+    });
+  await put(client, "unrelated");
+  expect((await client.call("alarm", {})).alarms).toEqual([]);
+});
+
+test("after a gap, the keys return from the state that the standby has saved", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  await putMany(source, "app/", 3);
+  const first = await startStandby(stage, etcd.url);
+  await untilCaughtUp(first);
+  await first.stop();
+  await deleteApp(source);
+  await put(source, "later");
+  const before = await valuesOf(source);
+  await compactAll(source);
+  const standby = await startStandby(stage, etcd.url, [], first);
+  await until(
+    "the gap is closed",
+    async () => (await overviewOf(standby)).standby?.closedGap !== undefined,
+    patienceMs,
+  );
+  await untilCaughtUp(standby);
+  expect(
+    await runCommand(standby.url, ["undelete", "--prefix=later", `--into=${etcd.url}`, "--yes"]),
+  ).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("or in the last state before the standby's gap"),
+  });
+  expect(await valuesOf(source)).toEqual(before);
+  expect(await undelete(standby.url, `--into=${etcd.url}`, "--yes")).toMatchObject({
+    code: 0,
+    out: expect.stringMatching(/later changes are lost[^]*3 keys created/),
+  });
 });

@@ -1,0 +1,134 @@
+/** Searches the retained history and then the backups for the latest deletion of a target. */
+import type { Identity } from "../../base/crypto/age/keys";
+import type { Revision } from "../../base/ids";
+import { formatTime } from "../../base/text/time";
+import type { MemberWith } from "../../member/member";
+import { JobThread } from "../../storage/jobs/job-thread";
+import type { Backups } from "../backups/backups";
+import { type DeletionLoad, partOf } from "../restore/previews";
+import type { SearchResult } from "./backup-search";
+import { type Evidence, type Finding, findLatest } from "./evidence";
+import { survivorsOf } from "./local-store";
+import type { Instant } from "./periods";
+import type { RetainedHistory } from "./retained-history";
+import type { SearchJob } from "./search-worker";
+import { type Target, targetText } from "./target";
+
+export interface WantedDeletion {
+  readonly target: Target;
+  /** The point from which the keys return. By default, that is just before the target's latest deletion. */
+  readonly point?: { readonly revision: Revision } | { readonly timeMs: number } | undefined;
+  /** How far back the backups are searched. */
+  readonly sinceMs: number;
+  /** If `destination` or `series` is set, only the backups are used. */
+  readonly destination?: string | undefined;
+  readonly series?: string | undefined;
+  readonly identities: readonly Identity[];
+}
+
+export interface SearchParts {
+  readonly member: MemberWith<"health" | "requests" | "space" | "state" | "storage" | "time">;
+  readonly backups: Backups;
+}
+
+export const usesHistory = ({ destination, series }: WantedDeletion): boolean =>
+  (destination ?? series) === undefined;
+
+export const destinationOf = async (
+  { backups }: SearchParts,
+  wanted: WantedDeletion,
+): Promise<string | undefined> => wanted.destination ?? (await backups.schedule())?.to[0];
+
+export const instantText = ({ revision, timeMs }: Instant): string =>
+  timeMs === undefined ? `revision ${revision}` : formatTime(timeMs);
+
+export class Search {
+  /** The parts of the backups that could not be read. */
+  readonly warnings: string[] = [];
+  /** How far back the search has come. */
+  readonly reached: { history?: Instant; backups?: Instant } = {};
+  #destination: string | undefined;
+  /** The time back to which the backups are searched. */
+  readonly #earliestMs: number;
+
+  /** Closes `history` if the search continues in the backups. */
+  constructor(
+    private readonly parts: SearchParts,
+    private readonly wanted: WantedDeletion,
+    private readonly load: DeletionLoad,
+    private readonly history: RetainedHistory,
+  ) {
+    this.#earliestMs = parts.member.logTimeMs() - wanted.sinceMs;
+  }
+
+  run(): Promise<Finding> {
+    return findLatest(this.wanted.target, this.#evidence(), survivorsOf(this.parts.member.state));
+  }
+
+  async *#evidence(): AsyncGenerator<Evidence> {
+    let start: Instant = { revision: Infinity };
+    if (usesHistory(this.wanted)) {
+      for await (const one of this.history.evidence(this.wanted.target)) {
+        if (one.kind === "searched") start = this.reached.history = one;
+        yield one;
+      }
+      if (start.revision <= 1) return;
+    }
+    const destination = await destinationOf(this.parts, this.wanted);
+    if (destination !== undefined) yield* this.#archivedEvidence(destination, start);
+  }
+
+  async *#archivedEvidence(given: string, start: Instant): AsyncGenerator<Evidence> {
+    const { target, identities, series } = this.wanted;
+    // The search may take minutes, and must not hold up compaction.
+    this.history[Symbol.dispose]();
+    const { access, ownSeries } = await this.parts.backups.prepareSearch(given, identities);
+    this.#destination = access.destination;
+    const job: SearchJob = {
+      ...access,
+      target,
+      series: series === undefined ? ownSeries : [series],
+      until: start.revision,
+      untilMs: start.timeMs,
+      sinceMs: this.#earliestMs,
+      path: this.load.file,
+    };
+    const thread = new JobThread<SearchJob>(new Worker(new URL("./search-worker.ts", import.meta.url)));
+    this.load.job.onCancel(() => thread.close("canceled"));
+    using _ = { [Symbol.dispose]: () => thread.close("the search has finished") };
+    const { progress } = partOf(this.load.job, 0, 2);
+    for (let page; (page = await thread.run<SearchResult[]>(job, progress)).length > 0;)
+      for (const result of page) {
+        if (result.kind === "searched") this.reached.backups = result;
+        if (result.kind === "warning") this.warnings.push(result.text);
+        else yield result;
+      }
+  }
+
+  /** `snapshot` names a stored snapshot that has been searched too. */
+  notFoundText(snapshot?: string): string {
+    const { history, backups } = this.reached;
+    const { target } = this.wanted;
+    const destination = this.#destination;
+    const places = [
+      history &&
+        (history.revision <= 1
+          ? "the whole history"
+          : `the retained history, back to ${instantText(history)}`),
+      backups && `the backups in ${destination!}, back to ${instantText(backups)}`,
+      snapshot && `the last state before the standby's gap, in snapshot ${snapshot}`,
+    ].filter((place) => place !== undefined);
+    const hasReachedSince = ((backups ?? history)?.timeMs ?? Infinity) <= this.#earliestMs;
+    const hints = [
+      history?.revision !== 1 && destination === undefined && "no backups are scheduled",
+      destination !== undefined &&
+        (hasReachedSince
+          ? "to search further back, increase --since"
+          : `${destination} has no earlier backup`),
+      target.kind === "prefix" && "routine deletions, such as expired leases and pods, are ignored",
+      ...this.warnings,
+    ].filter((hint) => hint !== false);
+    const where = places.length === 0 ? "" : ` in ${places.join(", or in ")}`;
+    return [`no deletion of ${targetText(target)} was found${where}`, ...hints].join("; ");
+  }
+}
