@@ -2,7 +2,7 @@
 import { toBinaryString } from "../../base/bytes";
 import type { DeletedKeysJson, DeletionJson } from "../../rest/operations/undelete";
 import type { Version } from "../../service/undelete/key-source";
-import { type Item, itemOf } from "../../service/undelete/plan";
+import { type Item, itemOf } from "../../service/undelete/surroundings";
 import { destinationTimeoutMs, withQuery } from "../backup/common";
 import { bytesIn } from "../json-bytes";
 import { getBody } from "../rest-request";

@@ -14,7 +14,7 @@ import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { inBatches, withinRate } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
-import type { Present } from "../../service/undelete/plan";
+import type { Present } from "../../service/undelete/surroundings";
 import type { Space } from "../../service/undelete/space";
 import { putBytesOf } from "../../service/undelete/write";
 import { Failure } from "../framework/failure";

@@ -7,7 +7,7 @@ import type { StateMachine } from "../../state/state-machine";
 import type { StoredObject } from "../../values/kubernetes/stored-object";
 import type { Survivors } from "./evidence";
 import { versionsOf } from "./key-source";
-import type { Item, Present } from "./plan";
+import type { Item, Present } from "./surroundings";
 import { isMeantBy, keyPages, readVersion } from "./removals";
 import type { HistoryHost, RetainedHistory } from "./retained-history";
 import type { Space } from "./space";

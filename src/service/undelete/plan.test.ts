@@ -198,6 +198,15 @@ test("a deletion that is still running is rejected", async () => {
   expect(await rejectionOf(false)).toContain(`still deleting ${namespace}`);
 });
 
+test("an object is not put back into a namespace whose deletion has removed it, and is still running", async () => {
+  const store = storeWith({ [deployment]: {} });
+  store.putObject(namespace, { isTerminating: true });
+  store.remove(deployment);
+  expect((await store.plan({ kind: "key", name: deployment }))!.rejection).toContain(
+    `still deleting ${namespace}`,
+  );
+});
+
 test("under a prefix, an object that was not deleted does not get back the dependents that it has dropped", async () => {
   const [api, apiSet] = [inShop("deployments", "api"), inShop("replicasets", "api")];
   const store = storeWith({

@@ -4,7 +4,8 @@ import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { stages } from "../../values/kubernetes/undelete-rules";
 import { type Tally, txnOf, type Write, writeAll } from "../kv/batches";
 import type { Version } from "./key-source";
-import type { Present, UndeletePlan } from "./plan";
+import type { UndeletePlan } from "./plan";
+import type { Present } from "./surroundings";
 import { isLarge, requireSpace } from "./space";
 
 /**

@@ -76,13 +76,18 @@ const namespaceOf = ({ key }: Described, around: Pick<Surroundings, "before">): 
 const definitionOf = ({ key }: Described, around: Surroundings): Described | undefined =>
   containerOf(definitionKeysOf(key), definitionType, around);
 
-function willExist({ key }: Described, around: Surroundings): boolean {
-  const now = around.now(key);
-  return now === undefined ? around.outcomeOf(key) === "create" : now.object?.isTerminating !== true;
-}
+const willExist = ({ key }: Described, around: Surroundings): boolean =>
+  around.now(key) !== undefined || around.outcomeOf(key) === "create";
 
-const absenceOf = ({ key }: Described, around: Surroundings): string =>
-  around.now(key) === undefined ? "does not exist" : "is being deleted";
+const isTerminatingNow = ({ key }: Described, around: Surroundings): boolean =>
+  around.now(key)?.object?.isTerminating === true;
+
+/** The namespace or definition that would delete `item` again, even if its own deletion began earlier. */
+export function terminatingContainerOf(item: Described, around: Surroundings): Described | undefined {
+  return [namespaceOf(item, around), definitionOf(item, around)].find(
+    (one) => one !== undefined && isTerminatingNow(one, around),
+  );
+}
 
 /** The prefix of all objects of the item's kind. */
 export function kindFolderOf(item: Described, around: Pick<Surroundings, "before">): string {
@@ -136,10 +141,9 @@ function outcomeByOwners(item: Described, around: Surroundings): Outcome | undef
   );
   if (lost.length === 0 || lost.length < owners.length) return undefined;
   if (lost.some((owner) => isRecreatedByController(owner, around))) return { kind: "left-out" };
-  const owner = lost[0]!;
-  const { key } = owner;
+  const { key } = lost[0]!;
   if (around.outcomeOf(key) === "left-out") return { kind: "left-out" };
-  const state = willExist(owner, around) ? "was recreated with another UID" : absenceOf(owner, around);
+  const state = around.now(key) === undefined ? "does not exist" : "was recreated with another UID";
   return { kind: "skipped", reason: `its owner ${shown(key)} ${state}` };
 }
 
@@ -151,7 +155,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   if (namespace !== undefined && !willExist(namespace, around))
     return {
       kind: "skipped",
-      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} ${absenceOf(namespace, around)}`,
+      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist`,
     };
   const unreadable = whyUnreadable(item, around);
   if (unreadable !== undefined) return { kind: "skipped", reason: unreadable };
@@ -217,7 +221,7 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     definition !== undefined &&
       !willExist(definition, around) &&
-      `its definition ${shown(definition.key)} ${absenceOf(definition, around)}, so the API server does not serve it`,
+      `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,
     item.object!.isEncrypted &&
       around.encryptionKeysIn(kindFolderOf(item, around)).size === 0 &&
       `the API server must still have the encryption key ${shown(item.object!.encryptionKey)}, or it cannot list any object of this kind`,

@@ -1,0 +1,118 @@
+/** Reads what the rules for Kubernetes need to know about the keys of a deletion, before it and now. */
+import { pacer } from "../../api/pacer";
+import { servicesFolder } from "../../values/kubernetes/key-paths";
+import { detailsOf } from "../../values/kubernetes/object-details";
+import { storedObjectOf } from "../../values/kubernetes/stored-object";
+import {
+  type Described,
+  kindFolderOf,
+  type Outcome,
+  type Surroundings,
+} from "../../values/kubernetes/undelete-rules";
+import type { Version } from "./key-source";
+import type { Space } from "./space";
+
+/** A key as it was before the deletion, without its value. */
+export interface Item extends Described {
+  readonly lease: bigint;
+  /** The size of the key and its value. */
+  readonly bytes: number;
+  /** True for an owner or a container that is not part of the deletion. */
+  readonly isContext: boolean;
+}
+
+/** The store into which the keys return, as it is now. Keys are binary strings. */
+export interface Present {
+  /** Yields those of `keys` that exist. Their values may be left empty unless `withValues`. */
+  read(keys: readonly string[], withValues: boolean): AsyncIterable<Pick<Version, "key" | "value">>;
+  list(prefix: string): AsyncIterable<Pick<Version, "key" | "value">>;
+  hasLease(id: bigint): boolean | Promise<boolean>;
+  /** Undefined if there is no quota, or if it is unknown. */
+  space(): Space | undefined | Promise<Space | undefined>;
+}
+
+async function describe({ key, value }: Pick<Version, "key" | "value">): Promise<Described> {
+  const object = storedObjectOf(key, value);
+  return { key, object, details: object && (await detailsOf(object, value)) };
+}
+
+export async function itemOf(version: Version, isContext: boolean): Promise<Item> {
+  const { key, value, lease } = version;
+  return { ...(await describe(version)), lease, bytes: key.length + value.length, isContext };
+}
+
+export async function surroundingsOf(
+  items: readonly Item[],
+  present: Present,
+  outcomes: ReadonlyMap<string, Outcome["kind"]>,
+): Promise<Surroundings> {
+  const pace = pacer();
+  const [before, byUid, now] = [
+    new Map<string, Item>(),
+    new Map<string, Item>(),
+    new Map<string, Described>(),
+  ];
+  const [objectKeys, otherKeys]: [string[], string[]] = [[], []];
+  const prefixesWithServices = new Set<string>();
+  for (const item of items) {
+    const { key, object, details } = item;
+    (object === undefined ? otherKeys : objectKeys).push(key);
+    if (object !== undefined) before.set(key, item);
+    if (object?.uid) byUid.set(object.uid, item);
+    if (details?.volumeKey !== undefined) objectKeys.push(details.volumeKey);
+    if (details?.addresses !== undefined) prefixesWithServices.add(object!.prefix);
+    await pace();
+  }
+  for (const keys of [objectKeys, otherKeys])
+    for await (const version of present.read(keys, keys === objectKeys)) {
+      now.set(version.key, await describe(version));
+      await pace();
+    }
+  const services = new Map<string, string>();
+  for (const prefix of prefixesWithServices)
+    for await (const version of present.list(servicesFolder(prefix))) {
+      for (const address of (await describe(version)).details?.addresses ?? [])
+        services.set(prefix + address, version.key);
+      await pace();
+    }
+  const encryptionKeys = await encryptionKeysNow(
+    items,
+    present,
+    (key) => before.get(key),
+    (key) => now.has(key),
+  );
+  return {
+    encryptionKeysIn: (folder) => encryptionKeys.get(folder) ?? new Set(),
+    before: (key) => before.get(key),
+    ownerOf: (uid) => byUid.get(uid),
+    now: (key) => now.get(key),
+    outcomeOf: (key) => outcomes.get(key),
+    serviceWith: (prefix, address) => services.get(prefix + address),
+  };
+}
+
+/** Finds the encryption keys of the live objects of each kind that has missing encrypted objects. */
+async function encryptionKeysNow(
+  items: readonly Item[],
+  present: Present,
+  before: Surroundings["before"],
+  exists: (key: string) => boolean,
+): Promise<Map<string, Set<string>>> {
+  const pace = pacer();
+  const needed = new Map<string, Set<string>>();
+  for (const item of items) {
+    const { key, object } = item;
+    if (object?.isEncrypted === true && !exists(key))
+      needed.getOrInsert(kindFolderOf(item, { before }), new Set()).add(object.encryptionKey);
+    await pace();
+  }
+  const used = new Map<string, Set<string>>();
+  for (const [folder, encryptionKeys] of needed)
+    for await (const { key, value } of present.list(folder)) {
+      const object = storedObjectOf(key, value);
+      if (object?.isEncrypted === true) used.getOrInsert(folder, new Set()).add(object.encryptionKey);
+      if (encryptionKeys.isSubsetOf(used.get(folder) ?? new Set())) break;
+      await pace();
+    }
+  return used;
+}
