@@ -48,8 +48,7 @@ export function createdBy(
     const old = before.get(key)!;
     if (!selected.has(key) || now.has(key) || old.isPod === true) return false;
     if (old.lease !== undefined && !leases.has(old.lease)) return false;
-    const namespace = old.containers?.find((one) => one.includes("/namespaces/"));
-    if (namespace !== undefined && !willExist(namespace)) return false;
+    if (old.containers?.every(willExist) === false) return false;
     return old.ownerUid === undefined || !hasOwner(before, old) || keepsUid(ownerOf(old));
   }
   return new Map([...selected].filter(returns).map((key) => [key, before.get(key)!]));

@@ -3,14 +3,14 @@ import { expect, test } from "bun:test";
 import { join } from "node:path";
 import type { DeletionListJson, UndeletePlanJson } from "../../src/rest/operations/undelete";
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
-import { momentBetween, setSchedule, untilBackedUp } from "../tools/backups";
+import { momentBetween, setSchedule, untilArchived, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, startKeelson } from "../tools/server";
 
 const failureOf = (work: Promise<unknown>) => work.then(() => "it worked", String);
 
-async function started(logInterval?: string) {
-  const server = await startKeelson({ flags: ["--unsafe-no-fsync"] });
+async function started(logInterval?: string, flags: string[] = []) {
+  const server = await startKeelson({ flags: ["--unsafe-no-fsync", ...flags] });
   const api = new RestoreClient(server.url);
   const folder = join(scratchDir("undelete"), "backups");
   if (logInterval !== undefined) {
@@ -49,6 +49,7 @@ async function started(logInterval?: string) {
     createShop,
     deleteShop,
     compact,
+    stop: () => server.stop(),
     [Symbol.asyncDispose]: async () => void (await server.stop()),
   };
 }
@@ -119,6 +120,22 @@ test("the archived log gives the exact revision, even of a namespace that no bac
   );
 });
 
+test("after a recovery, a deletion and a revision are found in the previous series", async () => {
+  await using member = await started("1s");
+  await member.createShop();
+  await member.deleteShop();
+  await untilArchived(member.api.url);
+  await member.stop();
+  await using recovered = await started(undefined, [`--restore-from=${member.folder}`]);
+  await recovered.api.run("/backups");
+  await recovered.compact();
+  for (const body of [{ namespace: "shop" }, { namespace: "shop", at: "3" }])
+    expect(await recovered.open(body)).toMatchObject({
+      deletion: { revision: "3", exact: true },
+      counts: { create: 2 },
+    });
+});
+
 test("without a log, the last backup that has the keys is offered, with a warning", async () => {
   await using member = await started("off");
   const { api, open } = member;
@@ -157,7 +174,8 @@ test("a prefix is needed if several API servers have the namespace, and a time i
   );
 
   const keys = ["/one/secrets/bank/token", "/one/namespaces/bank"];
-  for (const key of keys) await member.putValue(key, "k8s:enc:aescbc:v1:key:");
+  for (const key of [...keys, "/one/namespaces/default"])
+    await member.putValue(key, "k8s:enc:aescbc:v1:key:");
   const { revision } = await api.ok<{ revision: string }>("GET", "/keys?prefix=/one/");
   for (const key of keys) await member.remove(key);
   expect(await failureOf(open({ namespace: "bank" }))).toContain("specify a time before the deletion");

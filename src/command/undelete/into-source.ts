@@ -14,6 +14,7 @@ import { type Report, withProgress } from "../framework/progress";
 import { progressOf, type ReportFlags } from "../framework/report";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
+import { bytesIn } from "../json-bytes";
 import type { OpenPreview } from "../restore/open-preview";
 import { DeletedKeys } from "./deleted-keys";
 import type { Destination, Plan } from "./destination";
@@ -104,7 +105,8 @@ export class IntoSource implements Destination {
 
   async #plan(keys: DeletedKeys): Promise<UndeletePlan> {
     try {
-      return await planUndelete(keys.items, this.source, await keys.isRecent());
+      const namedKey = toBinaryString(bytesIn(keys.deletion, "key")) || undefined;
+      return await planUndelete(keys.items, this.source, { isRecent: await keys.isRecent(), namedKey });
     } catch (error) {
       throw this.source.failureOf(error);
     }

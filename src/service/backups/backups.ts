@@ -273,6 +273,12 @@ export class Backups {
     return storedProgress(this.parts.member.state.namedRecords, destination)?.series;
   }
 
+  /** That series and its ancestors, nearest first. Empty if this cluster writes none there. */
+  seriesLineAt(destination: string): string[] {
+    const own = storedProgress(this.parts.member.state.namedRecords, destination);
+    return own === undefined ? [] : lineOf(own).map(({ series }) => series);
+  }
+
   /**
    * Looks up a restore point, after trying to archive the newest log entries. The result's `fetch` function writes the
    * state at that point to a file for a preview. Rejects if the point cannot be restored.
@@ -330,14 +336,14 @@ export class Backups {
     const { member } = this.parts;
     const destination = await this.#normalized(given);
     const original = await this.#using((destinations) => this.#originalOf(destinations, destination));
-    const own = storedProgress(member.state.namedRecords, original);
-    if (own !== undefined)
+    const ownSeries = this.seriesLineAt(original);
+    if (ownSeries.length > 0)
       await Promise.any([askLeader(member, "archive", original), member.pause(member.requestTimeoutMs)]);
     const { encryption, housekeeping } = member.storage;
     const [dataKeys, { checkpointBytes }] = [encryption.keys.shared, housekeeping];
     return {
       access: { destination, s3: this.options.s3, identities, dataKeys, checkpointBytes },
-      ownSeries: own === undefined ? [] : lineOf(own).map(({ series }) => series),
+      ownSeries,
     };
   }
 

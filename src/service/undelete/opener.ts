@@ -1,6 +1,6 @@
 /** The job that fills a preview with the keys of a deletion, from wherever they still are. */
 import type { RestorePoint } from "../../backup/restore-plan";
-import { GrpcCode, messageOf, StoreError } from "../../base/errors";
+import { GrpcCode, StoreError } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import { hidesStartOfDeletion } from "../../values/kubernetes/deletion-rules";
 import { type DeletionLoad, type FileSource, partOf, type Previews } from "../restore/previews";
@@ -144,16 +144,20 @@ export class Opener {
     if (usesHistory(this.wanted) && "revision" in point && point.revision >= this.#history.oldest)
       return this.#fromHistory({ target, revision: point.revision, isExact: true });
     const destination = await this.#destination();
-    const own = backups.seriesAt(destination);
-    const series = this.wanted.series ?? (this.wanted.destination === undefined ? own : undefined);
-    const exact = await orNotFound(this.#backup({ ...point, series }));
-    if (!(exact instanceof StoreError)) return this.#fromFile(exact, { target, isExact: true });
+    // After a recovery, the earlier points are in the ancestors of this cluster's series.
+    const line = this.wanted.series === undefined ? backups.seriesLineAt(destination) : [this.wanted.series];
+    let problem: StoreError | undefined;
+    for (const series of line.length === 0 ? [undefined] : line) {
+      const exact = await orNotFound(this.#backup({ ...point, series }));
+      if (!(exact instanceof StoreError)) return this.#fromFile(exact, { target, isExact: true });
+      problem ??= exact;
+    }
     const backup = (await backups.list(destination)).backups.find(
       (one) =>
-        one.series === (series ?? own ?? one.series) &&
+        (line.length === 0 || line.includes(one.series)) &&
         ("revision" in point ? one.revision <= point.revision : one.takenAtMs <= point.timeMs),
     );
-    if (backup === undefined) throw notFound(messageOf(exact));
+    if (backup === undefined) throw problem!;
     const { name, revision, standbyUntilMs, takenAtMs } = backup;
     return this.#openLastBefore(await this.#backup({ name }), {
       revision,

@@ -1,5 +1,6 @@
 import { expect, test } from "bun:test";
-import { definitionKey, type ObjectFields, TestStore } from "./test-support";
+import type { Target } from "./target";
+import { definitionKey, type ObjectFields, objectJson, TestStore } from "./test-support";
 
 const namespace = "/registry/namespaces/shop";
 const inShop = (resource: string, name = "web") => `/registry/${resource}/shop/${name}`;
@@ -82,9 +83,10 @@ test("a definition follows its resources, and precedes their dependents", async 
     definitionKey,
     secret,
   ]);
-  expect((await store.plan({ kind: "key", name: database }))!.cautions).toEqual([
-    { key: database, text: expect.stringContaining("does not exist, so the API server does not serve it") },
-  ]);
+  expect((await store.plan({ kind: "key", name: database }))!.skipped[0]).toEqual({
+    key: database,
+    text: `its definition ${definitionKey} does not exist`,
+  });
 });
 
 test("what a controller recreates is left out, and so is what was deleted earlier", async () => {
@@ -234,28 +236,47 @@ test("a key returns with its lease, unless it is a lock that nobody would releas
   expect(store.state.store.index.find("app/service")?.lease?.id).toBe(0xabn);
 });
 
-test("an object is skipped if the API server has dropped its encryption key or its version", async () => {
-  const [secret, database] = [inShop("secrets"), inShop("example.com/databases")];
-  const store = afterDeletion({ [secret]: encrypted, [database]: {} });
-  expect(await store.plan(shop)).toMatchObject({
-    skipped: [],
-    cautions: [
-      { key: secret, text: expect.stringContaining("must still have the encryption key aescbc:v1:key") },
-    ],
-  });
-  store.put("/registry/secrets/bank/a", "k8s:enc:aescbc:v1:newer:");
-  expect((await store.plan(shop))!.skipped).toEqual([
-    { key: secret, text: expect.stringContaining("may no longer have that key") },
-  ]);
-  store.put("/registry/secrets/bank/b", encrypted);
-  expect(await store.plan(shop)).toMatchObject({ skipped: [], cautions: [] });
+const kms = (keyId: string) => `k8s:enc:kms:v2:vault:\x0a\x04data\x12\x01${keyId}\x1a\x03dek`;
+const plainSecret = objectJson("/registry/secrets/bank/0");
 
-  const upgraded = storeWith({ [definitionKey]: { spec: { versions: [{ name: "v1" }] } }, [database]: {} });
-  upgraded.remove(database);
-  const skippedOf = async () => (await upgraded.plan({ kind: "key", name: database }))!.skipped;
-  expect(await skippedOf()).toEqual([]);
-  upgraded.putObject(definitionKey, { spec: { versions: [{ name: "v2" }] } });
-  expect(await skippedOf()).toEqual([{ key: database, text: expect.stringContaining("version v1") }]);
+test.each([
+  ["no other object", encrypted, [], "caution"],
+  ["the same key", encrypted, ["k8s:enc:aescbc:v1:newer:", plainSecret, encrypted], "returns"],
+  ["only a newer key", encrypted, ["k8s:enc:aescbc:v1:newer:"], "skipped"],
+  ["only unencrypted objects", encrypted, [plainSecret], "skipped"],
+  ["the same KMS key", kms("A"), [kms("B"), kms("A")], "returns"],
+  ["only a newer KMS key", kms("A"), [kms("B")], "skipped"],
+])("an encrypted object beside %s", async (_, value, others, expected) => {
+  const secret = inShop("secrets");
+  const store = afterDeletion({ [secret]: value });
+  store.putObject(namespace, { uid: "new" });
+  for (const [at, other] of others.entries()) store.put(`/registry/secrets/bank/${at}`, other);
+  const outcomeFor = async (target: Target) => {
+    const { skipped, cautions } = (await store.plan(target))!;
+    return skipped.length > 0 ? "skipped" : cautions.length > 0 ? "caution" : "returns";
+  };
+  expect(await outcomeFor(shop)).toBe(expected);
+  store.putObject(namespace, { uid: "new" });
+  store.put(secret, value);
+  store.remove(secret);
+  expect(await outcomeFor({ kind: "key", name: secret })).toBe(expected === "skipped" ? "caution" : expected);
+});
+
+test("a custom resource is skipped if its version was removed, and named if that may happen unnoticed", async () => {
+  const database = inShop("example.com/databases");
+  const store = storeWith({ [definitionKey]: {}, [database]: {} });
+  store.remove(database);
+  const planWith = (names: string[], storedVersions: string[]) => {
+    store.putObject(definitionKey, {
+      spec: { versions: names.map((name) => ({ name })) },
+      status: { storedVersions },
+    });
+    return store.plan({ kind: "key", name: database });
+  };
+  const remarks = [{ key: database, text: expect.stringContaining("version v1") }];
+  expect(await planWith(["v1"], ["v1"])).toMatchObject({ skipped: [], cautions: [] });
+  expect(await planWith(["v2"], ["v2"])).toMatchObject({ skipped: remarks, cautions: [] });
+  expect(await planWith(["v1", "v2"], ["v2"])).toMatchObject({ skipped: [], cautions: remarks });
 });
 
 test.each([false, true])(

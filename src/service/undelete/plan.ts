@@ -43,14 +43,20 @@ export interface UndeletePlan {
   readonly cautions: readonly Remark[];
 }
 
-/** `isRecent` says that one of the keys was deleted in the last few seconds. */
+interface Circumstances {
+  /** Whether one of the keys was deleted in the last few seconds. */
+  readonly isRecent: boolean;
+  /** The target, if that is a single key. */
+  readonly namedKey: string | undefined;
+}
+
 export async function planUndelete(
   items: readonly Item[],
   present: Present,
-  isRecent: boolean,
+  { isRecent, namedKey }: Circumstances,
 ): Promise<UndeletePlan> {
   const outcomes = new Map<string, Outcome["kind"]>();
-  const around = await surroundingsOf(items, present, outcomes);
+  const around = await surroundingsOf(items, present, outcomes, namedKey);
   const leases = new Map<bigint, boolean | Promise<boolean>>([[0n, true]]);
   const counts = { existing: 0, leftOut: 0, encrypted: 0 };
   const [created, events, skipped]: [Item[], Item[], Remark[]] = [[], [], []];

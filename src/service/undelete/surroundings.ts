@@ -45,6 +45,7 @@ export async function surroundingsOf(
   items: readonly Item[],
   present: Present,
   outcomes: ReadonlyMap<string, Outcome["kind"]>,
+  namedKey: string | undefined,
 ): Promise<Surroundings> {
   const pace = pacer();
   const [before, byUid, now] = [
@@ -82,6 +83,7 @@ export async function surroundingsOf(
     (key) => now.has(key),
   );
   return {
+    namedKey,
     encryptionKeysIn: (folder) => encryptionKeys.get(folder) ?? new Set(),
     before: (key) => before.get(key),
     ownerOf: (uid) => byUid.get(uid),
@@ -110,7 +112,7 @@ async function encryptionKeysNow(
   for (const [folder, encryptionKeys] of needed)
     for await (const { key, value } of present.list(folder)) {
       const object = storedObjectOf(key, value);
-      if (object?.isEncrypted === true) used.getOrInsert(folder, new Set()).add(object.encryptionKey);
+      if (object !== undefined) used.getOrInsert(folder, new Set()).add(object.encryptionKey);
       if (encryptionKeys.isSubsetOf(used.get(folder) ?? new Set())) break;
       await pace();
     }

@@ -35,6 +35,8 @@ export function boundsOf({ kind, name, apiPrefix }: Target): Bounds {
 export const mayBeOwnKey = ({ kind, name }: Target, key: string): boolean =>
   kind !== "namespace" || isKeyOfNamespace(key, name);
 
+export const namedKeyOf = ({ kind, name }: Target): string | undefined => (kind === "key" ? name : undefined);
+
 export function isOwnKey(target: Target, key: string): boolean {
   const { low, high } = boundsOf(target);
   return key >= low && (high === undefined || key < high) && mayBeOwnKey(target, key);

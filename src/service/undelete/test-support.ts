@@ -17,7 +17,7 @@ import { planUndelete } from "./plan";
 import { type Item, itemOf } from "./surroundings";
 import { type HistoryHost, RetainedHistory } from "./retained-history";
 import { select } from "./selection";
-import type { Target } from "./target";
+import { namedKeyOf, type Target } from "./target";
 import { writePlan } from "./write";
 
 const types = {
@@ -178,7 +178,10 @@ export class TestStore extends TestCluster {
     const { keys, context } = await select(parts, target);
     const versions = await Array.fromAsync(versionsOf(source, [...keys, ...context]));
     const items: Item[] = await Promise.all(versions.map((one) => itemOf(one, context.includes(one.key))));
-    const plan = await planUndelete(items, presentOf(this.state, now, undefined), isRecent);
+    const plan = await planUndelete(items, presentOf(this.state, now, undefined), {
+      isRecent,
+      namedKey: namedKeyOf(target),
+    });
     const read = (some: readonly string[]) => some.map((key) => versions.find((one) => one.key === key)!);
     /** Stops after `stagesMax` stages, as an interrupted run does. */
     const write = async (stagesMax = Infinity): Promise<void> => {

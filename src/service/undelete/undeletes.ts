@@ -18,7 +18,7 @@ import { planUndelete, type UndeletePlan } from "./plan";
 import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
 import type { WantedDeletion } from "./search";
-import { targetText } from "./target";
+import { namedKeyOf, targetText } from "./target";
 import { createdKeysOf, writePlan } from "./write";
 
 export interface DeletionList {
@@ -146,12 +146,15 @@ export class Undeletes {
     });
   }
 
-  async #plan({ items }: OpenedDeletion, call: Call): Promise<UndeletePlan> {
+  async #plan({ items, deletion }: OpenedDeletion, call: Call): Promise<UndeletePlan> {
     const { member } = this.parts;
     await member.linearizable();
     const isRecent = await wasDeletedRecently(member.state, items, member.logTimeMs());
     using history = new RetainedHistory(member, call);
-    const plan = await planUndelete(items, presentOf(member.state, history, spaceOf(member)), isRecent);
+    const plan = await planUndelete(items, presentOf(member.state, history, spaceOf(member)), {
+      isRecent,
+      namedKey: namedKeyOf(deletion.target),
+    });
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly === undefined) return plan;
     return { ...plan, rejection: readOnly === "standby" ? standbyText : refusals[readOnly].text };

@@ -17,8 +17,9 @@ export interface Details {
   readonly volumeKey?: string;
   /** Of a volume: the UID of its claim. */
   readonly claimUid?: string;
-  /** Of a definition: the names of its versions. */
-  readonly versions?: readonly string[];
+  /** Of a definition: the names of its versions, and of those in which Kubernetes knows objects to be stored. */
+  readonly versions?: readonly string[] | undefined;
+  readonly storedVersions?: readonly string[] | undefined;
 }
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -61,11 +62,15 @@ const readers: Readonly<Record<string, (spec: Fields, status: Fields, prefix: st
 };
 
 /** Definitions are stored as JSON, and many are too large for `readObject`. */
-function versionsOf(value: Uint8Array): Details | undefined {
-  const { versions } = fieldsOf(parseJsonObject(Buffer.from(value).toString())?.["spec"]);
-  return Array.isArray(versions)
-    ? { versions: versions.map((one) => fieldsOf(one)["name"]).filter(isText) }
-    : undefined;
+function versionsOf(value: Uint8Array): Details {
+  const { spec, status } = parseJsonObject(Buffer.from(value).toString()) ?? {};
+  const [{ versions }, { storedVersions }] = [fieldsOf(spec), fieldsOf(status)];
+  return {
+    versions: Array.isArray(versions)
+      ? versions.map((one) => fieldsOf(one)["name"]).filter(isText)
+      : undefined,
+    storedVersions: Array.isArray(storedVersions) ? storedVersions.filter(isText) : undefined,
+  };
 }
 
 /** Decodes `value` only if its type has details. */

@@ -31,7 +31,7 @@ export interface StoredObject {
   /** Whether the object has a `deletionTimestamp`. */
   readonly isTerminating: boolean;
   readonly isEncrypted: boolean;
-  /** The provider and the name of the key, such as "aescbc:v1:key1". */
+  /** The provider and the name of the key, such as "aescbc:v1:key1". For KMS v2, the ID of the key follows. */
   readonly encryptionKey: string;
   /** Whether this is an APIService that the API server maintains for a group of its own. */
   readonly isAutomanaged: boolean;
@@ -87,7 +87,6 @@ export function storedObjectOf(key: string, value: Uint8Array): StoredObject | u
 }
 
 function encryptedObjectOf(key: string, value: Uint8Array): StoredObject {
-  const header = toBinaryString(value.subarray(encryptedStart.length, headerBytesMax));
   const [ofNamespace, ofDefinition] = [prefixOfNamespace(key), prefixOfDefinition(key)];
   return {
     type: ofNamespace !== undefined ? namespaceType : ofDefinition !== undefined ? definitionType : "",
@@ -98,9 +97,17 @@ function encryptedObjectOf(key: string, value: Uint8Array): StoredObject {
     owners: [],
     isTerminating: false,
     isEncrypted: true,
-    encryptionKey: header.split(":", 3).join(":"),
+    encryptionKey: encryptionKeyOf(value),
     isAutomanaged: false,
   };
+}
+
+function encryptionKeyOf(value: Uint8Array): string {
+  const name = toBinaryString(value.subarray(encryptedStart.length, headerBytesMax)).split(":", 3).join(":");
+  if (!name.startsWith("kms:v2:")) return name;
+  // An `EncryptedObject` follows, whose field 2 is the key's ID.
+  const message = { number: 0, start: encryptedStart.length + name.length + 1, end: value.length };
+  return `${name}:${attempt(() => new Fields(bufferOf(value), new BinaryReader(value), message, 2).text(2)) ?? ""}`;
 }
 
 const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -7,6 +7,7 @@ import { plainLine } from "../visible";
 import { hasController, isContainer, isPod } from "./deletion-rules";
 import { definitionKeysOf, folderOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
 import type { Details } from "./object-details";
+import { type Readability, readabilityByKey, readabilityByVersion } from "./readability";
 import { definitionType, namespaceType, type StoredObject } from "./stored-object";
 
 /** One version of a key. `object` is undefined if the value is not a Kubernetes object. */
@@ -20,6 +21,8 @@ export interface Described {
 
 /** What the rules may ask about other keys. */
 export interface Surroundings {
+  /** The key that the user has named, if the target is a single key. */
+  readonly namedKey: string | undefined;
   /** A key before the deletion. Only selected keys, their owners and their containers are known. */
   before(key: string): Described | undefined;
   ownerOf(uid: string): Described | undefined;
@@ -95,28 +98,27 @@ export function kindFolderOf(item: Described, around: Pick<Surroundings, "before
   return namespaceOf(item, around) === undefined ? folder : folderOf(folder.slice(0, -1));
 }
 
-/** One object that the API server cannot read makes every list of its kind fail, and cannot be deleted with kubectl. */
-function whyUnreadable(item: Described, around: Surroundings): string | undefined {
-  const { object } = item;
-  if (object === undefined) return undefined;
-  if (object.isEncrypted) {
-    const used = around.encryptionKeysIn(kindFolderOf(item, around));
-    if (used.size === 0 || used.has(object.encryptionKey)) return undefined;
-    return (
-      `no other object of its kind is encrypted with ${shown(object.encryptionKey)}, so the API server may no longer ` +
-      "have that key; let it write one such object with that key first"
-    );
-  }
+function readabilityOf(item: Described, around: Surroundings): Readability {
+  const { key, object } = item;
+  if (object === undefined) return {};
   const definition = definitionOf(item, around);
-  const versions = definition && around.now(definition.key)?.details?.versions;
-  const version = lastSegmentOf(object.apiVersion);
-  if (versions === undefined || versions.includes(version)) return undefined;
-  return `it is stored as version ${shown(version)}, which its definition no longer has; add that version again first`;
+  // A definition that is installed later may lack the object's version.
+  if (definition !== undefined && !willExist(definition, around))
+    return { skipReason: `its definition ${shown(definition.key)} does not exist` };
+  if (object.isEncrypted)
+    return readabilityByKey(
+      object,
+      around.encryptionKeysIn(kindFolderOf(item, around)),
+      key === around.namedKey,
+    );
+  return readabilityByVersion(object, definition && (around.now(definition.key) ?? definition).details);
 }
 
 /** The keys whose outcome must be decided before that of `item`. */
 export function parentsOf(item: Described, around: Surroundings): Described[] {
-  return [...ownersOf(item, around), namespaceOf(item, around)].filter((one) => one !== undefined);
+  return [...ownersOf(item, around), namespaceOf(item, around), definitionOf(item, around)].filter(
+    (one) => one !== undefined,
+  );
 }
 
 /** Whether another object has taken the key. If the new one is encrypted, that is unknown. */
@@ -157,8 +159,8 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
       kind: "skipped",
       reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist`,
     };
-  const unreadable = whyUnreadable(item, around);
-  if (unreadable !== undefined) return { kind: "skipped", reason: unreadable };
+  const { skipReason } = readabilityOf(item, around);
+  if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
   for (const address of details?.addresses ?? []) {
     const holder = around.serviceWith(object!.prefix, address);
     if (holder !== undefined)
@@ -213,21 +215,15 @@ function ownStageOf(item: Described, around: Surroundings): number {
 /** Says what will not be as before once `item` is created. All outcomes must have been decided. */
 export function cautionsOf(item: Described, around: Surroundings): string[] {
   const { details } = item;
-  const definition = definitionOf(item, around);
   return [
     details?.isActive === true && "the Job had not finished, and will run again",
     details?.volumeKey !== undefined && volumeCaution(item, details.volumeKey, around),
     details?.hasNodePort === true &&
       "its node port works at once, but a Service that is created in the next few minutes could take it",
-    definition !== undefined &&
-      !willExist(definition, around) &&
-      `its definition ${shown(definition.key)} does not exist, so the API server does not serve it`,
-    item.object!.isEncrypted &&
-      around.encryptionKeysIn(kindFolderOf(item, around)).size === 0 &&
-      `the API server must still have the encryption key ${shown(item.object!.encryptionKey)}, or it cannot list any object of this kind`,
+    readabilityOf(item, around).caution,
     namesOwnerInOtherVersion(item, around) &&
       "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
-  ].filter((text) => text !== false);
+  ].filter((text) => typeof text === "string");
 }
 
 /** The garbage collector checks such a reference in its cache of deleted owners, whatever the order of the writes. */
