@@ -177,7 +177,8 @@ class World {
     if (choice > 3 && objects.length > 0) this.deleteObject(accident, this.pick(objects)[0]);
     this.accidents.push(accident);
     const [key] = accident.keys();
-    if (choice === 3 && key !== undefined && this.rng.below(3) === 0) this.deleteAgain(key);
+    if (choice === 3 && key !== undefined && !this.now.has(key) && this.rng.below(3) === 0)
+      this.deleteAgain(key);
     this.background();
     await this.tick(this.rng.below(5) === 0 ? 3_600_000 : 10_000);
   }
