@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { splitLine } from "../../src/command/completion/shell-words";
 import { ctlTree } from "../../src/command/ctl/tree";
 import { CommandLine } from "../../src/command/framework/command-line";
+import { objectJson } from "../../src/service/undelete/test-support";
 import { asRoot, ensureDebianProgram } from "../tools/install";
 import { jqPath, manualBlock, manualPages, manualPath, pageText } from "../tools/manual";
 import { scratchDir } from "../tools/server";
@@ -95,6 +96,18 @@ test("the commands of managed mode work for a cluster of one, and those of its r
     manualBlock("credentials for a client"),
     "[ -s credentials/web.crt ]",
     `${manualBlock("managed restore").trimEnd()} --name db-1 --data-dir empty --check`,
+  ]);
+  expect(problem).toBe("");
+});
+
+test("each example of undelete brings back what it names", async () => {
+  const objectKeys = ["/registry/namespaces/shop", "/registry/deployments/shop/web"];
+  const problem = await problemOf([
+    ...objectKeys.map((key) => `keelson ctl put ${key} '${objectJson(key)}'`),
+    "keelson ctl put app/orders/1 paid",
+    ...[...objectKeys.toReversed(), "app/orders/1"].map((key) => `keelson ctl del ${key}`),
+    manualBlock("undelete by name").replaceAll("keelson undelete", "keelson undelete --yes"),
+    ...[...objectKeys, "app/orders/1"].map((key) => `[ -n "$(keelson ctl get ${key})" ]`),
   ]);
   expect(problem).toBe("");
 });
