@@ -1,5 +1,6 @@
 /** Looking into snapshots and restoring from them, on one member. `faults/restore.test.ts` has clusters. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -218,4 +219,18 @@ test("an etcd snapshot restores its users only on request, and only root may pre
     });
     expect((await user.send("GET", `${preview}/keys`)).status).toBe(name === "root" ? 200 : 403);
   }
+});
+
+test("a restore of keys stops before it exceeds the database quota", async () => {
+  const small = await startKeelson({ flags: ["--unsafe-no-fsync", "--quota-backend-bytes=20000000"] });
+  await using _ = { [Symbol.asyncDispose]: async () => void (await small.stop()) };
+  const client = new RestoreClient(small.url);
+  for (let at = 0; at < 24; at++) await client.ok("PUT", `/kv/app/${at}`, new Blob([randomBytes(500_000)]));
+  await client.ok("DELETE", "/keys?prefix=app/");
+  const preview = await client.open({ at: "25" });
+  for (let runs = 0; runs < 2; runs++)
+    expect(await failureOf(client.run(`${preview}/copy`, { prefix: "app/" }))).toContain(
+      "increase --quota-backend-bytes first",
+    );
+  await client.put({ unrelated: "1" });
 });

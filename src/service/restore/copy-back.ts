@@ -5,6 +5,7 @@ import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
@@ -12,6 +13,7 @@ import type { JobContext } from "../jobs";
 import { Tally, type Write, writeAll } from "../kv/batches";
 import type { KvService } from "../kv/kv";
 import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
+import { isLarge, putBytesOf, requireSpace, type Space } from "./quota-space";
 import { revertOf } from "./revert";
 
 export interface CopyOrder {
@@ -115,7 +117,7 @@ export async function forecastCopy(
  * the store up to `order.seenRevision`. `total` is the number of differing keys, for progress reports.
  */
 export async function copyBack(
-  parts: CopyParts,
+  parts: CopyParts & { readonly space: () => Space | undefined },
   order: CopyOrder,
   total: number,
   job: JobContext,
@@ -137,7 +139,15 @@ export async function copyBack(
       }
     }
   }
-  await writeAll(writes(), async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded, tally);
+  const spaceBefore = parts.space();
+  let writtenBytes = 0;
+  async function commit(txn: TxnRequest): Promise<boolean> {
+    const bytes = putBytesOf(txn);
+    writtenBytes += bytes;
+    if (bytes > 0 && isLarge(writtenBytes, spaceBefore)) requireSpace(bytes, parts.space());
+    return (await parts.kv.txnResponse(txn, call)).succeeded;
+  }
+  await writeAll(writes(), commit, tally);
   return {
     written: tally.puts,
     deleted: tally.deletes,

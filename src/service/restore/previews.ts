@@ -40,10 +40,11 @@ import {
 } from "./copy-back";
 import { emptyGroup, type KeyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
+import { spaceOf } from "./quota-space";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { DoneRestore, Restored, Restores } from "./restores";
 
-type Host = MemberWith<"health" | "requests" | "state" | "storage">;
+type Host = MemberWith<"health" | "requests" | "space" | "state" | "storage">;
 
 export type { Counts, Level, LevelRow, RestoredAccess };
 
@@ -204,7 +205,9 @@ export class Previews {
   useDeletion<Outcome>(id: string, work: (snapshot: OpenedSnapshot) => Promise<Outcome>): Promise<Outcome> {
     const held = this.#opened(id);
     if (held.preview.origin.kind !== "deletion")
-      throw failedPrecondition("the preview is not that of a deletion");
+      throw failedPrecondition(
+        "the preview does not contain a deletion; open one with POST /deletion-previews",
+      );
     return this.#use(held, work);
   }
 
@@ -445,7 +448,7 @@ export class Previews {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
         const revisionBefore = String(member.state.revision);
         const copied = await copyBack(
-          { snapshot, kv, hasLease: this.#hasLease },
+          { snapshot, kv, hasLease: this.#hasLease, space: () => spaceOf(member) },
           order,
           order.kind === "key" ? 1 : changed + deleted + added,
           job,

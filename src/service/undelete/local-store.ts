@@ -1,6 +1,5 @@
 /** Reads this member's current keys for an undelete. The caller must have the root role. */
 import { pacer } from "../../api/pacer";
-import type { MemberWith } from "../../member/member";
 import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { StateMachine } from "../../state/state-machine";
@@ -10,7 +9,7 @@ import { versionsOf } from "./key-source";
 import type { Item, Present } from "./surroundings";
 import { isMeantBy, keyPages, readVersion } from "./removals";
 import type { HistoryHost, RetainedHistory } from "./retained-history";
-import type { Space } from "./space";
+import type { Space } from "../restore/quota-space";
 import type { Target } from "./target";
 
 /** The garbage collector of Kubernetes is assumed to have finished if it has deleted nothing for this long. */
@@ -26,15 +25,6 @@ export function survivorsOf(state: StateMachine): Survivors {
     isUnchanged: (key, revision) => (liveEntryOf(key)?.main ?? Infinity) <= revision,
     hasLease: (id) => state.leases.info(id) !== undefined,
   };
-}
-
-export function spaceOf({
-  state,
-  space,
-  options: { quotaBytes },
-}: MemberWith<"space" | "state">): Space | undefined {
-  if (quotaBytes < 0) return undefined;
-  return { quotaBytes, freeBytes: quotaBytes - (state.sizes().inUseBytes - space.uncountedBytes) };
 }
 
 export function presentOf(state: StateMachine, history: RetainedHistory, space: Space | undefined): Present {
@@ -56,7 +46,7 @@ interface LatestObject {
   readonly isLive: boolean;
 }
 
-/** The Kubernetes objects that a key or a namespace's name refers to, including deleted ones that are still retained. */
+/** Returns the latest version of each Kubernetes object that matches `target`, even if it has been deleted. */
 export async function objectsNow(
   { state }: HistoryHost,
   history: RetainedHistory,

@@ -16,7 +16,7 @@ import {
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
 import { isLockKey } from "./removals";
-import type { Space } from "./space";
+import type { Space } from "../restore/quota-space";
 import { type Item, type Present, surroundingsOf } from "./surroundings";
 import { shown } from "./target";
 

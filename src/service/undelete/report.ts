@@ -7,7 +7,7 @@ import type { Writer } from "../../state/history/writers";
 import { stages } from "../../values/kubernetes/undelete-rules";
 import type { Tally } from "../kv/batches";
 import type { Remark, UndeletePlan } from "./plan";
-import { spaceNote } from "./space";
+import { isLarge, sizeText, type Space, usableBytesOf } from "../restore/quota-space";
 import type { Target } from "./target";
 import { createdKeysOf } from "./write";
 
@@ -54,6 +54,15 @@ const keyJson = (key: string): KeyJson => byteField("key", fromBinaryString(key)
 
 const remarksJson = (remarks: readonly Remark[]): PlanReport["skipped"] =>
   remarks.slice(0, namedKeysMax).map(({ key, text }) => ({ ...keyJson(key), text }));
+
+function spaceNote(bytes: number, space: Space | undefined): string | undefined {
+  if (space === undefined || !isLarge(bytes, space) || bytes <= usableBytesOf(space)) return undefined;
+  return (
+    `The keys have ${sizeText(bytes)}, but only ${sizeText(space.freeBytes)} of the database quota is free. The undelete stops ` +
+    "before the store is full. To make space, increase --quota-backend-bytes, or compact and defragment before you confirm: " +
+    "this preview has its own copy of the keys."
+  );
+}
 
 /** `survivors` are the keys that the plan does not include, because they were never deleted. */
 export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: number): PlanReport {

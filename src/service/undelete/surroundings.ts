@@ -10,7 +10,7 @@ import {
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
 import type { Version } from "./key-source";
-import type { Space } from "./space";
+import type { Space } from "../restore/quota-space";
 
 /** A key as it was before the deletion, without its value. */
 export interface Item extends Described {

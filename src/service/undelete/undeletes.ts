@@ -8,10 +8,11 @@ import { Tally } from "../kv/batches";
 import type { KvService } from "../kv/kv";
 import { readOnlyRefusalOf } from "../read-only";
 import type { Preview } from "../restore/preview";
+import { spaceOf } from "../restore/quota-space";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
-import { objectsNow, presentOf, spaceOf, wasDeletedRecently } from "./local-store";
+import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
 import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
 import type { Instant } from "./periods";
 import { planUndelete, type UndeletePlan } from "./plan";
@@ -48,7 +49,7 @@ const standbyText =
 const answerBytesMax = 2 * 1024 ** 2;
 
 export class Undeletes {
-  /** An entry is freed with its preview. */
+  /** The map is weak, so that closing a preview also frees its entry. */
   readonly #opened = new WeakMap<OpenedSnapshot, OpenedDeletion>();
 
   constructor(private readonly parts: UndeletesParts) {}

@@ -6,7 +6,7 @@ import { type Tally, txnOf, type Write, writeAll } from "../kv/batches";
 import type { Version } from "./key-source";
 import type { UndeletePlan } from "./plan";
 import type { Present } from "./surroundings";
-import { isLarge, requireSpace } from "./space";
+import { isLarge, putBytesOf, requireSpace } from "../restore/quota-space";
 
 /**
  * How long API servers get to start serving a restored definition, and the garbage collector to see a restored owner.
@@ -29,13 +29,6 @@ export interface PlanWriter {
 
 export const createdKeysOf = (plan: UndeletePlan): number =>
   plan.stages.reduce((sum, { length }) => sum + length, 0);
-
-export const putBytesOf = ({ success }: TxnRequest): number =>
-  success.reduce(
-    (sum, { request: { case: kind, value } }) =>
-      sum + (kind === "requestPut" ? value.key.length + value.value.length : 0),
-    0,
-  );
 
 export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: Tally): Promise<void> {
   async function* writesOf(keys: readonly string[]): AsyncGenerator<Write> {

@@ -1,0 +1,48 @@
+/** Keeps a restore of keys or an undelete from exceeding the database quota, because the alarm would then stop all clients' writes. */
+import { GrpcCode, StoreError } from "../../base/errors";
+import { bytesOf, written } from "../../base/text/format";
+import type { MemberWith } from "../../member/member";
+import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
+
+export interface Space {
+  readonly quotaBytes: number;
+  /** How much the database may still grow. */
+  readonly freeBytes: number;
+}
+
+/** A large write leaves this share of the quota to other clients. */
+const reservedShare = 0.05;
+/** One commit can grow etcd's file by several megabytes, so at least this much is reserved, or a quarter of a smaller quota. */
+const reservedBytesMin = 8 * 1024 ** 2;
+
+export const sizeText = (bytes: number): string => written(bytesOf(Math.max(0, Math.round(bytes))));
+export const usableBytesOf = ({ quotaBytes, freeBytes }: Space): number =>
+  freeBytes - Math.max(reservedShare * quotaBytes, Math.min(reservedBytesMin, quotaBytes / 4));
+
+/** Compression and overhead make the stored size uncertain, so a large write is checked before each batch. */
+export const isLarge = (bytes: number, space: Space | undefined): boolean =>
+  space !== undefined && 2 * bytes > space.freeBytes;
+
+export function spaceOf({
+  state,
+  space,
+  options: { quotaBytes },
+}: MemberWith<"space" | "state">): Space | undefined {
+  if (quotaBytes < 0) return undefined;
+  return { quotaBytes, freeBytes: quotaBytes - (state.sizes().inUseBytes - space.uncountedBytes) };
+}
+
+export const putBytesOf = ({ success }: TxnRequest): number =>
+  success.reduce(
+    (sum, { request: { case: kind, value } }) =>
+      sum + (kind === "requestPut" ? value.key.length + value.value.length : 0),
+    0,
+  );
+
+export function requireSpace(batchBytes: number, space: Space | undefined): void {
+  if (space === undefined || batchBytes <= usableBytesOf(space)) return;
+  throw new StoreError(
+    GrpcCode.resourceExhausted,
+    `only ${sizeText(space.freeBytes)} of the database quota is free, and other clients need it; increase --quota-backend-bytes first`,
+  );
+}
