@@ -43,6 +43,7 @@ interface Metadata extends Pick<
 > {
   readonly kind: string;
   readonly name: string;
+  readonly annotation: (name: string) => string;
 }
 
 const protobufStart = "k8s\0";
@@ -51,6 +52,7 @@ const encryptedStart = "k8s:enc:";
 const fieldsMax = 20_000;
 const headerBytesMax = 512;
 const automanagedLabel = "kube-aggregator.kubernetes.io/automanaged";
+const tokenSecretType = "kubernetes.io/service-account-token";
 const identifyingMembers = ["apiVersion", "kind", "metadata"];
 
 /** Returns undefined unless an API server has stored `value` under `key`, which is a binary string. */
@@ -65,11 +67,12 @@ export function storedObjectOf(key: string, value: Uint8Array): StoredObject | u
     return mayBeObject ? decodedMetadata(parseJsonHead(bytes)) : undefined;
   });
   if (metadata === undefined || metadata.uid === "" || metadata.kind === "") return undefined;
-  const { apiVersion, kind, name, namespace, uid, owners, isTerminating } = metadata;
+  const { apiVersion, kind, name, namespace, uid, isTerminating } = metadata;
   const group = apiVersion.slice(0, Math.max(0, apiVersion.indexOf("/")));
   const prefix = prefixOfObject(key, { group, namespace, name });
   if (prefix === undefined) return undefined;
   const type = group === "" ? kind : `${kind}.${group}`;
+  const owners = [...metadata.owners, ...(type === "Secret" ? tokenOwnersOf(metadata, value) : [])];
   const isAutomanaged =
     type === "APIService.apiregistration.k8s.io" && bufferOf(value).includes(automanagedLabel);
   return {
@@ -84,6 +87,15 @@ export function storedObjectOf(key: string, value: Uint8Array): StoredObject | u
     encryptionKey: "",
     isAutomanaged,
   };
+}
+
+/** The token controller deletes a token Secret whose ServiceAccount is missing, as the garbage collector does for an owner. */
+function tokenOwnersOf({ annotation }: Metadata, value: Uint8Array): Owner[] {
+  if (!bufferOf(value).includes(tokenSecretType)) return [];
+  const [name = "", uid = ""] = ["name", "uid"].map((part) =>
+    attempt(() => annotation(`kubernetes.io/service-account.${part}`)),
+  );
+  return uid === "" ? [] : [{ name, uid, apiVersion: "v1", isController: false }];
 }
 
 function encryptedObjectOf(key: string, value: Uint8Array): StoredObject {
@@ -196,6 +208,11 @@ function protobufMetadata(value: Uint8Array): Metadata {
     namespace: objectMeta.text(3),
     uid: objectMeta.text(5),
     isTerminating: objectMeta.isSet(9),
+    annotation: (name) =>
+      objectMeta
+        .messages(12, 2)
+        .find((entry) => entry.text(1) === name)
+        ?.text(2) ?? "",
     owners: objectMeta.messages(13, 6).map((reference) => ({
       name: reference.text(3),
       uid: reference.text(4),
@@ -209,7 +226,7 @@ function decodedMetadata(object: unknown): Metadata | undefined {
   if (!isRecord(object) || !isRecord(object["metadata"])) return undefined;
   const text = (value: unknown): string =>
     typeof value === "string" ? toBinaryString(Buffer.from(value)) : "";
-  const { name, namespace, uid, deletionTimestamp, ownerReferences } = object["metadata"];
+  const { name, namespace, uid, deletionTimestamp, ownerReferences, annotations } = object["metadata"];
   return {
     apiVersion: text(object["apiVersion"]),
     kind: text(object["kind"]),
@@ -217,6 +234,7 @@ function decodedMetadata(object: unknown): Metadata | undefined {
     namespace: text(namespace),
     uid: text(uid),
     isTerminating: text(deletionTimestamp) !== "",
+    annotation: (wanted) => (isRecord(annotations) ? text(annotations[wanted]) : ""),
     owners: (Array.isArray(ownerReferences) ? ownerReferences.filter(isRecord) : []).map((reference) => ({
       name: text(reference["name"]),
       uid: text(reference["uid"]),

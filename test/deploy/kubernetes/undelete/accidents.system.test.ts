@@ -118,6 +118,20 @@ describe.concurrent("from the history", () => {
     expect(await cluster.get(holder)).toMatchObject({ metadata: { finalizers: ["example.com/hold"] } });
   });
 
+  test("a ServiceAccount returns with its token Secret", async () => {
+    await createNamespace(cluster, "tokens");
+    const account = await cluster.create(manifest({ apiVersion: "v1", kind: "ServiceAccount" }, "tokens/ci"));
+    const annotations = { "kubernetes.io/service-account.name": "ci" };
+    const fields = { type: "kubernetes.io/service-account-token" };
+    const created = await cluster.create({ ...secret("tokens/ci", { annotations }), ...fields });
+    const token = await cluster.once(created, ({ data }) => data?.["token"] !== undefined);
+    await cluster.delete(account);
+    await cluster.untilGone(token);
+    const keys = ["/registry/serviceaccounts/tokens/ci", "/registry/secrets/tokens/ci"];
+    expect((await undelete.run([keys[0]!])).create).toEqual(keys.map((key) => ({ key })));
+    await cluster.expectBack([account, token]);
+  });
+
   test("a recreated namespace gets its missing objects, without the ReplicaSets of a recreated Deployment", async () => {
     const [namespace] = await createNamespace(cluster, "gitops");
     const { sets } = await createDeployment(cluster, "gitops");

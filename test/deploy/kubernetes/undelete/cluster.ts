@@ -20,6 +20,7 @@ const controllers = [
   "persistentvolumeclaim-protection-controller",
   "replicaset-controller",
   "serviceaccount-controller",
+  "serviceaccount-token-controller",
 ];
 export const patienceMs = 180_000;
 
@@ -165,7 +166,7 @@ export async function startCluster(
     await cluster.once(definition, ({ status }) => JSON.stringify(status).includes("InitialNamesAccepted"));
   const manager = startControllerManager(
     directory,
-    `--controllers=${controllers.join(",")} --kube-api-qps=500 --kube-api-burst=500`,
+    `--controllers=${controllers.join(",")} --kube-api-qps=500 --kube-api-burst=500 --service-account-private-key-file=server.key`,
   );
   stage.defer(() => void manager.kill("SIGKILL"));
   await cluster.once({ apiVersion: "v1", kind: "ServiceAccount", metadata: inDefault });
