@@ -20,7 +20,7 @@ test("the console reports an exhausted quota only when writes are rejected", asy
     await until("the page has the size", async () => /10\d % of the/.test(await page()));
     expect(await page()).not.toContain(exhausted);
 
-    while ((await put()) < 300) expect(state.fileBytes).toBeLessThan(1.25 * quotaBytes);
+    while ((await put()) < 300) expect(state.fileBytes).toBeLessThan(1.15 * quotaBytes);
     await until("the page reports the quota", async () => (await page()).includes(exhausted));
   } finally {
     await harness.stop();

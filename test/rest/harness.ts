@@ -96,6 +96,18 @@ export function untilFormed(harnesses: readonly RestHarness[]): Promise<void> {
   );
 }
 
+/**
+ * Waits for the commit that turns compression on. Rows written before it are uncompressed, and partly exempt from the
+ * quota until they are converted. A test can fill a small quota in that time.
+ */
+function untilQuotaApplies({ member: { state, options } }: Server): Promise<void> {
+  const { compression = true } = options;
+  return until(
+    "the first conversion has ended",
+    () => state.store.rows.codec.compresses === compression && !state.conversion.isResizing({ compression }),
+  );
+}
+
 export class RestHarness {
   private constructor(
     readonly server: Server,
@@ -127,7 +139,11 @@ export class RestHarness {
       ? startServer(options, log, { fatal, removed() {} })
       : startManaged(options, options.managed, log, fatal));
     // Until the feature level is raised, newer features are disabled. For example, writes do not record their writer.
-    if (server.member.state.cluster.members().length === 1) await server.member.reachesLevel(newestLevel);
+    if (server.member.state.cluster.members().length === 1) {
+      await server.member.reachesLevel(newestLevel);
+      // The wait lasts a commit interval, so tests without a quota skip it.
+      if (flags.some((flag) => flag.startsWith("--quota-backend-bytes"))) await untilQuotaApplies(server);
+    }
     return new RestHarness(server, directory, log);
   }
 
