@@ -169,10 +169,19 @@ interface ListedMember {
   readonly leader: boolean;
 }
 
-/** The members of the cluster, by the REST API of one of them. */
+/**
+ * The members of the cluster, by the REST API of one of them. Like any client, it retries while that member is
+ * unavailable, as it is during its start or an election.
+ */
 export async function listed(asked: ClusterMember): Promise<readonly ListedMember[]> {
-  const answer = await fetch(`${asked.clientUrl}/api/v1/members`);
-  return ((await answer.json()) as { readonly members: readonly ListedMember[] }).members;
+  let [status, body] = [0, ""];
+  await until(`${asked.name} is available`, async () => {
+    const answer = await fetch(`${asked.clientUrl}/api/v1/members`);
+    [status, body] = [answer.status, await answer.text()];
+    return status !== 503 && status !== 504;
+  });
+  if (status !== 200) throw new Error(`${asked.name} did not list the members: ${status} ${body}`);
+  return (JSON.parse(body) as { readonly members: readonly ListedMember[] }).members;
 }
 
 /** A cluster on this machine. */
