@@ -102,8 +102,20 @@ async function prepare(release: readonly string[]): Promise<void> {
   writeFileSync(at("setup.yaml"), JSON.stringify(setup));
 }
 
+/** Members compare their settings periodically, so a warning from a rolling restart can outlast it by a few seconds. */
+function untilSettingsAgree(): Promise<void> {
+  return until("all members have found their settings equal", async () => {
+    const { conditions = [] } = await overview();
+    const verified = conditions.filter(
+      ({ name, state }) => name === "shared-settings" && state === "verified",
+    );
+    return verified.length === names.length;
+  });
+}
+
 /** Accepts "slow", which a busy machine can cause. The reasons are checked too. */
 async function expectHealthyOrSlow(program: readonly string[], warnings: string[] = []): Promise<void> {
+  await untilSettingsAgree();
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
   const reasons = reasonsBesidesSlowness(verdict);
