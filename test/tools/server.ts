@@ -107,6 +107,8 @@ export class Server {
   readonly #child: ChildProcess;
   readonly #exit: Promise<ExitStatus>;
   #exited: ExitStatus | undefined;
+  /** A restart appends to the same file. An earlier process's error must not be reported as this one's. */
+  readonly #earlierLogLength: number;
 
   constructor(
     readonly kind: ServerKind,
@@ -118,6 +120,7 @@ export class Server {
   ) {
     const [program, ...rest] = command;
     if (program === undefined) throw new Error("no program given");
+    this.#earlierLogLength = this.log().length;
     this.#child = spawn(program, rest, {
       cwd: repositoryDir,
       env: { ...environment(), ...env },
@@ -193,6 +196,13 @@ export class Server {
     return Number(kib) * 1024;
   }
 
+  /** The sum of the metric series whose lines match. */
+  async metric(series: RegExp): Promise<number> {
+    const lines = (await (await fetch(`${this.url}/metrics`)).text()).split("\n");
+    const values = lines.filter((line) => !line.startsWith("#") && series.test(line));
+    return values.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+  }
+
   /**
    * Waits until the server is healthy, or with "serving" until it serves reads of its own state. Throws with
    * the log if it ends before or takes too long.
@@ -201,7 +211,7 @@ export class Server {
     const startMs = performance.now();
     for (;;) {
       if (this.#exited !== undefined) {
-        throw new ServerEndedEarly(this.kind, this.#exited, this.log());
+        throw new ServerEndedEarly(this.kind, this.#exited, this.log().slice(this.#earlierLogLength));
       }
       try {
         const page = when === "serving" ? "/livez" : "/health";

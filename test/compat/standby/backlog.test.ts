@@ -6,7 +6,7 @@ import { startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
 import { bytes, put, quickEtcd, Stage } from "../migration/support";
-import { fourMbitPerSecond, metricOf, putLarge, snapshotsRequested, SourceLink } from "./slow-source";
+import { fourMbitPerSecond, putLarge, snapshotsRequested, SourceLink } from "./slow-source";
 import { contentsOf, expectInSync, patienceMs, putMany, startStandby, untilCaughtUp } from "./support";
 
 /** At this speed, the transaction takes longer than any timeout. */
@@ -68,7 +68,7 @@ test.each(etcdReleases)("a large backlog is not requested from a watch: etcd %s"
   await untilCaughtUp(standby, 2 * patienceMs);
   expect(await snapshotsRequested(etcd)).toBe(2);
   // Only the revisions that check the history are sent.
-  expect(await metricOf(etcd, /^etcd_debugging_mvcc_events_total/)).toBeLessThan(20 + 80);
+  expect(await etcd.metric(/^etcd_debugging_mvcc_events_total/)).toBeLessThan(20 + 80);
   const old = await stage.client(standby.url).call("range", { key: bytes("old/0"), revision: 2n });
   expect(old.count).toBe(1n);
 });

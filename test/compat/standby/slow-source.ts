@@ -35,19 +35,12 @@ export class SourceLink {
   }
 }
 
-/** The sum of the series whose lines match. */
-export async function metricOf({ url }: Server, series: RegExp): Promise<number> {
-  const lines = (await (await fetch(`${url}/metrics`)).text()).split("\n");
-  const values = lines.filter((line) => !line.startsWith("#") && series.test(line));
-  return values.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
-}
-
 export const snapshotsRequested = (etcd: Server) =>
-  metricOf(etcd, /^grpc_server_started_total.*grpc_method="Snapshot"/);
+  etcd.metric(/^grpc_server_started_total.*grpc_method="Snapshot"/);
 
 /** etcd counts a snapshot when it releases its pages. */
 export const snapshotsReleased = (etcd: Server) =>
-  metricOf(etcd, /^etcd_disk_backend_snapshot_duration_seconds_count/);
+  etcd.metric(/^etcd_disk_backend_snapshot_duration_seconds_count/);
 
 export async function putLarge(client: GrpcClient, prefix: string, count: number, valueBytes: number) {
   for (let at = 0; at < count; at++)
