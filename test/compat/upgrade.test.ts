@@ -143,23 +143,33 @@ test.each(testedReleases)(
   },
 );
 
-test("every release with a lower feature level refuses a directory with users, also after a kill", async () => {
-  startWith("own");
-  const server = await startKeelson();
-  const ctl = (words: string) =>
-    runToEnd([builds.own, "ctl", "--endpoints", server.url, ...words.split(" ")]);
-  for (const words of ["put k secret", "user add root:pw", "user grant-role root root", "auth enable"])
-    ctl(words);
-  await server.kill();
-  for (const release of Object.keys(releases) as Release[]) {
-    if (releases[release].featureLevel >= newestLevel) continue;
-    const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
-    await expect(started).rejects.toThrow(/start (the|a) newer/);
-  }
-  const again = await startKeelson({ dataDir: server.dataDir });
-  const answer = await fetch(`${again.url}/api/v1/kv/k`, {
-    headers: { authorization: `Basic ${btoa("root:pw")}` },
-  });
-  expect(await answer.text()).toBe("secret");
-  await again.stop();
-});
+test.each([
+  { when: "after", batchInterval: "10ms", advice: /start the newer/ },
+  // Only the log has the new feature level then. 0.1.0 words its refusal of a log entry differently.
+  { when: "before", batchInterval: "1h", advice: /start the newer|newer keelson; start that version/ },
+])(
+  "every release with a lower feature level refuses a directory with users (killed $when the commit)",
+  async ({ when, batchInterval, advice }) => {
+    startWith("own");
+    const server = await startKeelson({ flags: [`--backend-batch-interval=${batchInterval}`] });
+    const ctl = (words: string) =>
+      runToEnd([builds.own, "ctl", "--endpoints", server.url, ...words.split(" ")]);
+    const commits = () => server.metric(/^etcd_disk_backend_commit_duration_seconds_count/);
+    for (const words of ["put k secret", "user add root:pw", "user grant-role root root"]) ctl(words);
+    const earlierCommits = await commits();
+    ctl("auth enable");
+    if (when === "after") await until("the database commits", async () => (await commits()) > earlierCommits);
+    await server.kill();
+    for (const release of Object.keys(releases) as Release[]) {
+      if (releases[release].featureLevel >= newestLevel) continue;
+      const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
+      await expect(started).rejects.toThrow(advice);
+    }
+    const again = await startKeelson({ dataDir: server.dataDir });
+    const answer = await fetch(`${again.url}/api/v1/kv/k`, {
+      headers: { authorization: `Basic ${btoa("root:pw")}` },
+    });
+    expect(await answer.text()).toBe("secret");
+    await again.stop();
+  },
+);
