@@ -145,7 +145,8 @@ test.each(testedReleases)(
 
 test.each([
   { when: "after", batchInterval: "10ms", advice: /start the newer/ },
-  // Only the log has the new feature level then. 0.1.0 words its refusal of a log entry differently.
+  // Until the database commits, the new feature level is only in the Raft log. An older release then fails while
+  // replaying the log, for which 0.1.0 has a different error message.
   { when: "before", batchInterval: "1h", advice: /start the newer|newer keelson; start that version/ },
 ])(
   "every release with a lower feature level refuses a directory with users (killed $when the commit)",

@@ -196,7 +196,7 @@ export class Server {
     return Number(kib) * 1024;
   }
 
-  /** The sum of the metric series whose lines match. */
+  /** Reads `/metrics`, and returns the sum of the samples whose line matches `series`. */
   async metric(series: RegExp): Promise<number> {
     const lines = (await (await fetch(`${this.url}/metrics`)).text()).split("\n");
     const values = lines.filter((line) => !line.startsWith("#") && series.test(line));
