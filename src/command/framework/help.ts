@@ -61,7 +61,7 @@ export function helpOf(program: string, root: Command, { command, path, flags }:
   const recommendation = recommendationFor(name.replace(/^etcdctl/, "keelson ctl"));
   const subcommands = Object.entries(command.commands ?? {});
   return [
-    `Usage: ${usageOf(name, command)}`,
+    ...wrap(usageOf(name, command), 73).map((line, at) => (at === 0 ? "Usage:" : "").padEnd(7) + line),
     "",
     ...wrap(descriptionOf(command), 80),
     ...(recommendation.length === 0 ? [] : ["", ...recommendation]),
