@@ -167,7 +167,7 @@ export const commands = {
   },
   init: {
     group: "setup",
-    summary: "generate a local, systemd, Helm, Compose or monitoring setup",
+    summary: "generate files for Helm, Compose, systemd, kubeadm and more",
     load: async () => (await import("./init/init")).initCommand,
   },
   credentials: {

@@ -5,7 +5,7 @@ import { keelsonVersion } from "../base/version";
 import { tlsLines, type TlsSetup } from "./tls-lines";
 
 /** Each is a folder here, which `release/compile.ts` embeds. */
-export const deploymentKinds = ["helm", "compose", "systemd", "local", "monitoring"] as const;
+export const deploymentKinds = ["helm", "compose", "systemd", "local", "monitoring", "kubeadm"] as const;
 export type DeploymentKind = (typeof deploymentKinds)[number];
 
 /** The console that the alert rules link to, unless another is given. */
@@ -53,6 +53,7 @@ export function deploymentFiles(
         text.replaceAll("@DIRECTORY@", () => JSON.stringify(directory).slice(1, -1)),
       ]),
     monitoring: () => monitoring,
+    kubeadm: () => filesOf("kubeadm"),
   }[kind]();
   return new Map(
     files

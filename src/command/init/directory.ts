@@ -125,7 +125,8 @@ export class DeploymentDirectory {
     const checksums = { ...this.#record.files };
     for (const { path, status } of results) {
       const text = files.get(path)!;
-      if (status === "created" || status === "updated") writeWholeFile(join(this.path, path), text, 0o644);
+      const mode = text.startsWith("#!") ? 0o755 : 0o644;
+      if (status === "created" || status === "updated") writeWholeFile(join(this.path, path), text, mode);
       if (status !== "kept") checksums[path] = checksumOf(text);
     }
     const record: InitRecord = { ...this.#record, consoleUrl, files: checksums };

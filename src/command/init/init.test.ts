@@ -157,6 +157,13 @@ test.each([
   },
 );
 
+test("kubeadm: the script is executable, and names its release", async () => {
+  const directory = newPath();
+  expect(await init("kubeadm", directory)).toEqual({ "migrate.sh": "created" });
+  expect(modeOf(directory, "migrate.sh")).toBe("755");
+  expect(textOf(directory, "migrate.sh")).toContain(`Written by Keelson ${keelsonVersion}.`);
+});
+
 test("the next steps quote the directory for a shell", async () => {
   const parent = newPath();
   expect((await run("compose", `${parent}/it's $x`)).out).toContain(`cd '${parent}/it'\\''s $x' && `);
@@ -169,7 +176,7 @@ test("bad input is refused, and nothing is written", async () => {
   fs.writeFileSync(join(damaged, ".keelson-init.json"), "null");
   const before = [used, damaged].map(snapshotOf);
   for (const [words, code, message] of [
-    [["swarm", unused], 2, "is not one of helm, compose, systemd, local, monitoring"],
+    [["swarm", unused], 2, "is not one of helm, compose, systemd, local, monitoring, kubeadm"],
     [["local", join(unused, "a,b")], 2, "contains a comma"],
     [["compose"], 2, "missing argument <directory>"],
     [["compose", ""], 2, "the directory name is empty"],
@@ -178,6 +185,7 @@ test("bad input is refused, and nothing is written", async () => {
     [["compose", damaged], 1, ".keelson-init.json is not valid"],
     [["monitoring", unused, "--console-url=https://a/{{.}}"], 2, "--console-url: expected a URL"],
     [["systemd", unused, "--console-url=https://a"], 2, "systemd has no alert rules"],
+    [["kubeadm", unused, "--console-url=https://a"], 2, "kubeadm has no alert rules"],
   ] as const) {
     expect(await run(...words)).toEqual({ code, out: "", error: expect.stringContaining(message) });
   }

@@ -22,6 +22,8 @@ const secretMakers: Partial<Record<DeploymentKind, (directory: string, setup: Tl
   local: makeLocalSecrets,
 };
 
+const kindsWithoutAlerts: ReadonlySet<DeploymentKind> = new Set(["systemd", "local", "kubeadm"]);
+
 const remarks: Partial<Record<FileResult["status"], string>> = {
   kept: " (modified locally; to compare, run init with an empty directory)",
   obsolete: " (not used by this release; delete it)",
@@ -34,10 +36,12 @@ const origin = custom("url", (text) => {
 });
 
 export const initCommand = command({
-  usage: "<helm|compose|systemd|local|monitoring> [args...]",
+  usage: "<helm|compose|systemd|local|monitoring|kubeadm> [args...]",
   details:
-    "Writes a Helm chart, a Compose project, a systemd unit, a three-member cluster for this machine (local), or " +
-    "alert rules and a dashboard, into the given directory. Secrets are generated for compose, systemd and local. Run the command again after " +
+    "Writes files of one kind into the given directory: a Helm chart (helm), a Compose project (compose), a unit " +
+    "(systemd), a three-member cluster for this machine (local), alert rules and a dashboard (monitoring), or a " +
+    "script that migrates a control plane from etcd (kubeadm). " +
+    "Secrets are generated for compose, systemd and local. Run the command again after " +
     "an upgrade to update the files. Files that you have modified are kept. " +
     "With --install, systemd takes no directory: the member that runs in the current directory, or a new one, becomes " +
     'a service with the server flags after "--". Run it again to apply changed settings or a new executable. ' +
@@ -48,6 +52,7 @@ export const initCommand = command({
     "% compose keelson",
     "% local cluster",
     "% monitoring rules --console-url https://db-1:2379",
+    "% kubeadm migration",
   ],
   offers: [deploymentKinds, "file"],
   flags: {
@@ -77,7 +82,7 @@ export const initCommand = command({
     if (path === undefined) throw new BadUsage("missing argument <directory>");
     if (extra !== undefined) throw new BadUsage(`unexpected argument ${quote(shownArgument(extra))}`);
     if (path === "") throw new BadUsage("the directory name is empty");
-    if ((kind === "systemd" || kind === "local") && flags.consoleUrl !== undefined)
+    if (kindsWithoutAlerts.has(kind) && flags.consoleUrl !== undefined)
       throw new BadUsage(`--console-url: ${kind} has no alert rules; pass it to "keelson init monitoring"`);
     if (kind === "local" && resolve(path).includes(","))
       throw new BadUsage(

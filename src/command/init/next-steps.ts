@@ -65,6 +65,12 @@ const steps: Readonly<Record<DeploymentKind, (directory: string, setup: TlsSetup
     "Merge prometheus.yml into the Prometheus configuration, and copy alerts.yaml to the same directory.",
     "Import dashboard.json into Grafana.",
   ],
+  kubeadm: (directory) => [
+    "Take a snapshot of etcd, and review migrate.sh.",
+    "Copy migrate.sh and keelson to each control plane node. It must be able to pull Keelson's drop-in etcd image.",
+    `Run the script there as root. Without a step, it prints what to run next:
+     ${directory}/migrate.sh`,
+  ],
 };
 
 export function nextSteps(kind: DeploymentKind, directory: string, setup: TlsSetup = "secure"): string[] {
