@@ -96,11 +96,12 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#configure-the-api-server": "compaction sizing read-kubernetes-objects",
     "#limit-events": "events",
     "#run-under-kubeadm": "run-as-a-static-pod",
-    "#migrate-a-kubeadm-cluster": "prerequisites",
-    "#2-copy-the-data": "2-copy-the-data-and-freeze-etcd",
-    "#3-cut-over": "3-switch-keelson-to-the-etcd-client-ports",
-    "#4-move-keelson-to-the-etcd-ports": "4-switch-back-to-the-default-peer-port",
-    "#roll-back-to-etcd": "roll-back",
+    "#migrate-a-kubeadm-cluster": `prerequisites prepare-the-nodes 1-start-keelson-alongside-etcd 2-copy-the-data
+      2-copy-the-data-and-freeze-etcd 3-cut-over 3-switch-keelson-to-the-etcd-client-ports
+      4-move-keelson-to-the-etcd-ports 4-switch-back-to-the-default-peer-port 5-update-the-kubeadm-configuration
+      migrate-a-single-node`,
+    "#undo-a-kubeadm-migration": `roll-back cancel-the-migration undo-step-4 roll-back-to-etcd abandon-a-rollback
+      roll-back-a-single-node`,
     restore: "restore-a-kubernetes-cluster",
   },
   limits: {
