@@ -1,6 +1,7 @@
 /** Runs kubeadm on nodes, with the settings that nodes in namespaces need. */
 import { hash, X509Certificate } from "node:crypto";
-import { kubeadmVersion } from "../tools/kubeadm";
+import { copyFileSync, rmSync } from "node:fs";
+import { kubeadmVersion, kubernetesNodeTool } from "../tools/kubeadm";
 import type { Command } from "./command";
 import type { Node } from "./node";
 import { kubernetesRepository } from "./software";
@@ -51,7 +52,7 @@ export async function init(node: Node, etcdSection?: EtcdSection): Promise<void>
     {
       apiVersion,
       kind: "ClusterConfiguration",
-      kubernetesVersion: `v${kubeadmVersion}`,
+      kubernetesVersion: `v${node.software.kubernetesVersion}`,
       imageRepository: kubernetesRepository,
       controlPlaneEndpoint: `${node.address}:6443`,
       dns: { disabled: true },
@@ -102,7 +103,32 @@ export async function runJobs(nodes: readonly Node[]): Promise<void> {
   await nodes[0]!.run("kubectl wait --for=condition=Complete --timeout=4m job --all");
 }
 
-/** Upgrades to the installed version of Kubernetes, so only what the ClusterConfiguration has changed is replaced. */
+/**
+ * kubeadm replaces the store of a running API server. If the kubelet uses that one, it stalls until a probe may restart
+ * the API server. So this lets the kubelet use another, as it would behind a load balancer.
+ */
+export async function useApiServerOf(other: Node, node: Node): Promise<void> {
+  await node.run(
+    `sed -i 's|server: .*|server: https://${other.address}:6443|' /etc/kubernetes/kubelet.conf && systemctl restart kubelet`,
+  );
+}
+
+/** Replaces a program of an older node with the current version. */
+export function installCurrent(program: "kubeadm" | "kubelet", node: Node): void {
+  const path = node.pathOf(`/usr/local/bin/${program}`);
+  rmSync(path);
+  copyFileSync(`${kubernetesNodeTool(kubeadmVersion).ensure()}/${program}`, path);
+}
+
+/** Upgrades a further control plane node, after `startUpgrade` on the first. */
+export async function upgradeNode(node: Node): Promise<void> {
+  const settings = { imagePullPolicy: "Never", ignorePreflightErrors: ["SystemVerification"] };
+  await startKubeadm(node, "upgrade node", [
+    { apiVersion, kind: "UpgradeConfiguration", node: settings },
+  ]).succeeds();
+}
+
+/** Upgrades to the current version of Kubernetes. If the cluster has it, only what the ClusterConfiguration has changed is replaced. */
 export function startUpgrade(node: Node, timeouts: Readonly<Record<string, string>> = {}): Command {
   const apply = {
     kubernetesVersion: `v${kubeadmVersion}`,

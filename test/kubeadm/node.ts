@@ -11,7 +11,8 @@ import { createCgroups, removeCgroups } from "./cgroups";
 import { Command, patienceMs } from "./command";
 import type { Software } from "./software";
 
-const gateway = "10.0.0.254";
+/** The address of the test, as the nodes see it. */
+export const gateway = "10.0.0.254";
 const environment = {
   HOME: "/root",
   KUBECONFIG: "/etc/kubernetes/admin.conf",

@@ -1,10 +1,10 @@
-/** What the tests of this folder share: their nodes, the manual's blocks, and the checks of the kubelets. */
+/** What the tests of this folder share: their nodes, and the checks of the stores and the kubelets. */
 import { expect } from "bun:test";
 import { kubeadmTools } from "../tools/kubeadm";
 import { manualBlock } from "../tools/manual";
-import type { EtcdSection } from "./kubeadm";
+import { type EtcdSection, init, join } from "./kubeadm";
 import { createBridge, Node } from "./node";
-import { prepareSoftware } from "./software";
+import { type Age, prepareSoftware } from "./software";
 
 /** The controller manager and the scheduler exit if they cannot renew their leases for this long. */
 export const pauseMsMax = 10_000;
@@ -14,9 +14,13 @@ export function installTools(): void {
 }
 
 /** Boots `count` nodes, which `stack` powers off. */
-export async function bootNodes(stack: AsyncDisposableStack, count: number): Promise<Node[]> {
+export async function bootNodes(
+  stack: AsyncDisposableStack,
+  count: number,
+  age: Age = "current",
+): Promise<Node[]> {
   createBridge();
-  const software = await prepareSoftware();
+  const software = await prepareSoftware(age);
   const nodes = Array.from({ length: count }, (_, at) =>
     stack.adopt(new Node(at + 1, software), (node) => node.powerOff()),
   );
@@ -24,45 +28,47 @@ export async function bootNodes(stack: AsyncDisposableStack, count: number): Pro
   return nodes;
 }
 
+export type ThreeNodes = readonly [Node, Node, Node];
+
+/** Starts a control plane of three nodes with etcd. */
+export async function startThreeNodes(stack: AsyncDisposableStack, age?: Age): Promise<ThreeNodes> {
+  const nodes = (await bootNodes(stack, 3, age)) as [Node, Node, Node];
+  logStep("kubeadm init and join, with etcd");
+  await init(nodes[0]);
+  for (const node of nodes.slice(1)) await join(node, nodes[0]);
+  return nodes;
+}
+
 export function logStep(text: string): void {
   console.log(`${process.uptime().toFixed(0).padStart(4)} s  ${text}`);
 }
 
-/** Runs a block of the manual on these nodes at the same time. Its last line must be the one that the operator checks. */
-export async function runBlock(mark: string, ...nodes: readonly Node[]): Promise<void> {
-  logStep(`${mark}, on ${nodes.map(({ name }) => name).join(", ")}`);
-  for (const output of await Promise.all(nodes.map((node) => node.run(manualBlock(mark)))))
-    expect(output).toMatch(/^OK: .*\n$/m);
-}
-
-/** Runs a block where it must not proceed, and returns its output. It must not have touched a manifest. */
-export async function refusalOf(mark: string, node: Node): Promise<string> {
-  const manifests = () => node.run("tail -n +1 /etc/kubernetes/manifests/*");
-  const before = await manifests();
-  const output = await node.start(manualBlock(mark)).fails();
-  expect(output).not.toContain("OK");
-  expect(await manifests()).toBe(before);
-  return output;
-}
-
-/** Runs `work` while etcd's saved manifest has a quota that the data exceeds. */
-export async function withTinyEtcdQuota(node: Node, work: () => Promise<string>): Promise<string> {
-  const manifest = "/etc/kubernetes/keelson/etcd-original.yaml";
-  await node.run(`sed -i '/- --data-dir=/{p;s/--.*/--quota-backend-bytes=4096/}' ${manifest}`);
-  const output = await work();
-  await node.run(`sed -i /--quota-backend-bytes=/d ${manifest}`);
-  return output;
-}
-
 export const etcdSectionOf = (mark: string) => Bun.YAML.parse(manualBlock(mark)) as EtcdSection;
 
+const metricsOf = (nodes: readonly Node[]): Promise<string[]> =>
+  Promise.all(nodes.map((node) => node.run("curl --silent --fail http://127.0.0.1:2381/metrics")));
+
 /** Which program answers as each node's etcd pod. */
-export function storesOf(...nodes: readonly Node[]): Promise<string[]> {
-  return Promise.all(
-    nodes.map(async (node) => {
-      const metrics = await node.run("curl --silent --fail http://127.0.0.1:2381/metrics");
-      return metrics.includes("\nkeelson_build_info") ? "Keelson" : "etcd";
-    }),
+export async function storesOf(...nodes: readonly Node[]): Promise<string[]> {
+  return (await metricsOf(nodes)).map((metrics) =>
+    metrics.includes("\nkeelson_build_info") ? "Keelson" : "etcd",
+  );
+}
+
+export async function etcdLeaderOf(nodes: readonly Node[]): Promise<Node> {
+  const metrics = await metricsOf(nodes);
+  return nodes.find((_, at) => metrics[at]!.includes("\netcd_server_is_leader 1"))!;
+}
+
+export async function etcdFollowerOf(nodes: readonly Node[]): Promise<Node> {
+  const leader = await etcdLeaderOf(nodes);
+  return nodes.findLast((node) => node !== leader)!;
+}
+
+/** Makes the store of a node unresponsive, until something starts its kubelet again. */
+export async function stopKubeletAndStore(node: Node): Promise<void> {
+  await node.run(
+    "systemctl stop kubelet && crictl stop --timeout 0 $(crictl ps --quiet --name '^(etcd|keelson)$')",
   );
 }
 

@@ -1,7 +1,6 @@
 /** A kubeadm cluster with one control plane node. */
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
-import { manualBlock } from "../tools/manual";
 import { until } from "../tools/until";
 import { patienceMs } from "./command";
 import { editConfiguration, init, join, reset } from "./kubeadm";
@@ -14,11 +13,18 @@ import {
   installTools,
   logStep,
   pauseMsMax,
-  refusalOf,
-  runBlock,
+  stopKubeletAndStore,
   storesOf,
-  withTinyEtcdQuota,
 } from "./scene";
+import {
+  expectHarmlessRepetition,
+  expectOutOfOrder,
+  installScript,
+  refusalOf,
+  runStep,
+  startStep,
+  withTinyEtcdQuota,
+} from "./script";
 import { Workload } from "./workload";
 
 /** Returns while the kubelet is starting the containers of a new pod, as it may be on any busy node. */
@@ -44,13 +50,13 @@ async function changeImage(
   workload: Workload,
   justBefore?: (node: Node) => Promise<void>,
 ): Promise<void> {
-  await runBlock("kubeadm: prepare", node);
+  await runStep("prepare", node);
   await workload.verify();
   const before = { apiServers: await apiServersOf(node), relists: workload.relists };
   const sinceMs = performance.now();
   await justBefore?.(node);
   const { length } = node.read("/var/log/kubelet.log");
-  await runBlock("kubeadm: single node", node);
+  await runStep("cut-over", node);
   await workload.verify();
   const pauseMs = workload.longestPauseMs(sinceMs);
   logStep(`the change of the image paused writes for ${pauseMs} ms`);
@@ -64,19 +70,25 @@ async function changeImage(
   ).toBeNull();
   expect({ apiServers: await apiServersOf(node), relists: workload.relists }).toEqual(before);
   expect(await storesOf(node)).toEqual(["Keelson"]);
-  expect(await refusalOf("kubeadm: prepare", node)).toContain("has already started");
+  await expectOutOfOrder(["prepare", "cancel"], node, "finish");
 }
-
-/** Adds the firewall rule that the migration leaves behind if its shell is killed. */
-const leaveRejectRule = (node: Node) =>
-  node.run(". /etc/kubernetes/keelson/common.sh; iptables -w -I $reject");
 
 /** The rollback fails with both pods stopped, and the operator stays with Keelson. */
 async function returnFromFailedRollback(node: Node, workload: Workload): Promise<void> {
-  const rollBack = () => node.start(manualBlock("kubeadm: single node: roll back")).fails();
-  expect(await withTinyEtcdQuota(node, rollBack)).toContain("set --quota-backend-bytes");
-  await leaveRejectRule(node);
-  await runBlock("kubeadm: single node", node);
+  await runStep("roll-back stop", node);
+  const restore = () => startStep("roll-back restore", node).fails();
+  expect(await withTinyEtcdQuota(node, restore)).toContain("set --quota-backend-bytes");
+  await runStep("roll-back abandon", node);
+  await workload.verify();
+  expect(await storesOf(node)).toEqual(["Keelson"]);
+}
+
+/** The node's data may lack writes of the second member, so it must not go to etcd, even if Keelson cannot be asked. */
+async function refuseRollbackWithoutResponse(node: Node, workload: Workload): Promise<void> {
+  await stopKubeletAndStore(node);
+  await runStep("roll-back stop", node);
+  expect(await startStep("roll-back restore", node).fails()).toContain("a node has joined or left");
+  await runStep("roll-back abandon", node);
   await workload.verify();
   expect(await storesOf(node)).toEqual(["Keelson"]);
 }
@@ -112,26 +124,31 @@ isolatedTest(
     const [first, second] = (await bootNodes(stack, 2)) as [Node, Node];
     await init(first);
     const workload = stack.use(new Workload([first]));
-    await runBlock("kubeadm: prepare", first);
-    expect(await refusalOf("kubeadm: start", first)).toContain("at least three members");
+    await installScript(first);
+    await runStep("prepare", first);
+    for (const step of ["start", "copy"])
+      expect(await runStep(step, first)).toContain("does not need this step");
 
     await changeImage(first, workload);
     await returnFromFailedRollback(first, workload);
-    await leaveRejectRule(first);
-    await runBlock("kubeadm: single node: roll back", first);
+    for (const step of ["roll-back stop", "roll-back save", "roll-back restore"]) await runStep(step, first);
     await workload.verify();
     expect(await storesOf(first)).toEqual(["etcd"]);
 
     await changeImage(first, workload, startUnrelatedPod);
     await editConfiguration(first, etcdSectionOf("kubeadm: image"));
-    await runBlock("kubeadm: check configuration", first);
+    await runStep("finish", first);
+    // As an upgrade would, but without a restart of the pod.
+    await first.run("echo '# edited' >> /etc/kubernetes/manifests/etcd.yaml");
+    for (const step of ["cut-over", "move-ports"]) await expectHarmlessRepetition(step, first);
     logStep("kubeadm join");
     await join(second, first);
-    expect(await refusalOf("kubeadm: single node: roll back", first)).toContain("another node has joined");
+    expect(await refusalOf("roll-back stop", first)).toContain("a node has joined or left");
     await workload.verify();
     await stack.use(new Workload([second])).verify();
     expect(await storesOf(second)).toEqual(["Keelson"]);
     expectCalmKubelets(first, second);
+    await refuseRollbackWithoutResponse(first, workload);
   },
   installTools,
 );

@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { copyFileSync, linkSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { ensureEtcd } from "../tools/etcd";
+import { ensureEtcd, olderEtcdTools } from "../tools/etcd";
 import { buildExecutable } from "../tools/executable";
 import { runToEnd } from "../tools/install";
 import {
@@ -12,7 +12,9 @@ import {
   kubernetesClientTool,
   kubernetesNodeTool,
   kubernetesServerTool,
+  olderKubeadmVersion,
 } from "../tools/kubeadm";
+import { ensureReleased } from "../tools/released";
 import { scratchDir } from "../tools/server";
 
 /** No registry exists: kubeadm and the kubelet are told never to pull. */
@@ -21,12 +23,20 @@ export const kubernetesRepository = "k8s.example.com";
 export const dropInImage = { imageRepository: "registry.example.com", imageTag: "3.7.4-0" } as const;
 export const dropInImageName = `${dropInImage.imageRepository}/etcd:${dropInImage.imageTag}`;
 
+export const upgradedImageTag = "3.7.4-1";
+
+/**
+ * An older node has the previous minor version of Kubernetes, the etcd that came with it, and Keelson 0.7.0 as its drop-in image.
+ * It also has the images of an upgrade, in which the current Keelson has `upgradedImageTag`.
+ */
+export type Age = "current" | "older";
+
 export interface Software {
   /** The directories to overlay on /usr. */
   readonly usrDirectories: readonly string[];
   readonly imagesDirectory: string;
+  readonly kubernetesVersion: string;
   readonly pauseImageName: string;
-  readonly etcdImageName: string;
 }
 
 /** The path of a layer's archive, whose name is its SHA-256. */
@@ -83,14 +93,14 @@ const programLayer = (source: string, name: string, ...links: string[]): Layer =
     for (const link of links) linkSync(join(bin, name), join(bin, link));
   });
 
-function installPrograms(keelson: string): string {
+function installPrograms(keelson: string, kubernetesVersion: string): string {
   const usr = scratchDir("usr");
   const programs = {
     "local/bin/crictl": crictlTool.ensure(),
     "local/bin/keelson": keelson,
-    "local/bin/kubeadm": join(kubernetesNodeTool.ensure(), "kubeadm"),
+    "local/bin/kubeadm": join(kubernetesNodeTool(kubernetesVersion).ensure(), "kubeadm"),
     "local/bin/kubectl": join(kubernetesClientTool.ensure(), "kubectl"),
-    "local/bin/kubelet": join(kubernetesNodeTool.ensure(), "kubelet"),
+    "local/bin/kubelet": join(kubernetesNodeTool(kubernetesVersion).ensure(), "kubelet"),
     "local/sbin/systemctl": join(import.meta.dir, "systemctl.sh"),
   };
   for (const [path, source] of Object.entries(programs)) install(source, usr, path);
@@ -103,27 +113,47 @@ function installPrograms(keelson: string): string {
   return usr;
 }
 
-export async function prepareSoftware(): Promise<Software> {
-  const keelson = process.env["KEELSON_BINARY"] || buildExecutable();
-  const usr = installPrograms(keelson);
+/** The names that this version of kubeadm gives to the images, by program. */
+function imageNamesOf(version: string): (program: string) => string {
+  const kubeadm = join(kubernetesNodeTool(version).ensure(), "kubeadm");
   const list = ["config", "images", "list", "--image-repository", kubernetesRepository];
-  const names = runToEnd([join(usr, "local/bin/kubeadm"), ...list, "--kubernetes-version", kubeadmVersion]);
-  const nameOf = (program: string) => names.split("\n").find((name) => name.includes(`/${program}:`))!;
+  const names = runToEnd([kubeadm, ...list, "--kubernetes-version", version]).split("\n");
+  return (program) => names.find((name) => name.includes(`/${program}:`))!;
+}
+
+function writeKubernetesImages(directory: string, base: Layer, version: string): void {
+  const nameOf = imageNamesOf(version);
+  for (const program of ["kube-apiserver", "kube-controller-manager", "kube-scheduler"]) {
+    const layer = programLayer(join(kubernetesServerTool(version).ensure(), program), program);
+    writeImage(directory, nameOf(program), [base, layer]);
+  }
+  // kubeadm's preflight check runs this image with the argument -v, and expects it to exit.
+  const pause = '[ "$0" = -v ] && exit; trap exit TERM; sleep 86400 & wait';
+  writeImage(directory, nameOf("pause"), [base], ["sh", "-c", pause]);
+}
+
+export async function prepareSoftware(age: Age): Promise<Software> {
+  const isOlder = age === "older";
+  const keelson = process.env["KEELSON_BINARY"] || buildExecutable();
+  const kubernetesVersion = isOlder ? olderKubeadmVersion : kubeadmVersion;
+  const nameOf = imageNamesOf(kubernetesVersion);
 
   const imagesDirectory = scratchDir("images");
   const base = baseLayer(keelson);
   const write = (name: string, layer: Layer) => writeImage(imagesDirectory, name, [base, layer]);
-  for (const program of ["kube-apiserver", "kube-controller-manager", "kube-scheduler"])
-    write(nameOf(program), programLayer(join(kubernetesServerTool.ensure(), program), program));
-  write(nameOf("etcd"), programLayer((await ensureEtcd()).etcd, "etcd"));
-  write(dropInImageName, programLayer(keelson, "keelson", "etcd", "etcdctl", "etcdutl"));
-  // kubeadm's preflight check runs this image with the argument -v, and expects it to exit.
-  const pause = '[ "$0" = -v ] && exit; trap exit TERM; sleep 86400 & wait';
-  writeImage(imagesDirectory, nameOf("pause"), [base], ["sh", "-c", pause]);
+  const dropInLayer = (program: string) => programLayer(program, "keelson", "etcd", "etcdctl", "etcdutl");
+  for (const version of new Set([kubernetesVersion, kubeadmVersion]))
+    writeKubernetesImages(imagesDirectory, base, version);
+  write(
+    nameOf("etcd"),
+    programLayer(isOlder ? olderEtcdTools["3.5"].ensure() : (await ensureEtcd()).etcd, "etcd"),
+  );
+  write(dropInImageName, dropInLayer(isOlder ? ensureReleased("0.7.0") : keelson));
+  if (isOlder) write(`${dropInImage.imageRepository}/etcd:${upgradedImageTag}`, dropInLayer(keelson));
   return {
-    usrDirectories: [usr, join(containerRuntimeTool.ensure(), "usr")],
+    usrDirectories: [installPrograms(keelson, kubernetesVersion), join(containerRuntimeTool.ensure(), "usr")],
     imagesDirectory,
+    kubernetesVersion,
     pauseImageName: nameOf("pause"),
-    etcdImageName: nameOf("etcd"),
   };
 }

@@ -1,124 +1,150 @@
 /** The life of a kubeadm cluster with three control plane nodes: from etcd to Keelson by the manual, and back. */
 import { expect } from "bun:test";
-import { copyFileSync } from "node:fs";
 import { isolatedTest } from "../deploy/containers/isolation";
-import { manualBlock } from "../tools/manual";
 import type { Command } from "./command";
-import { editConfiguration, init, join, reset, runJobs, startUpgrade } from "./kubeadm";
+import { editConfiguration, init, join, reset, runJobs, startUpgrade, useApiServerOf } from "./kubeadm";
 import type { Node } from "./node";
 import {
   apiServersOf,
   bootNodes,
-  etcdSectionOf,
+  etcdFollowerOf,
+  etcdLeaderOf,
   expectCalmKubelets,
   installTools,
   logStep,
   pauseMsMax,
-  refusalOf,
-  runBlock,
+  stopKubeletAndStore,
   storesOf,
-  withTinyEtcdQuota,
+  type ThreeNodes,
 } from "./scene";
-import { dropInImage, dropInImageName } from "./software";
+import {
+  advisedSectionIn,
+  copySnapshot,
+  expectHarmlessRepetition,
+  expectOutOfOrder,
+  installScript,
+  nextStepsIn,
+  refusalOf,
+  rollbackSnapshot,
+  runStep,
+  startStep,
+  statusOf,
+  withTinyEtcdQuota,
+} from "./script";
+import { dropInImage, dropInImageName, upgradedImageTag } from "./software";
 import { Workload } from "./workload";
 
 interface Cluster {
-  readonly nodes: readonly [Node, Node, Node];
+  readonly nodes: ThreeNodes;
   readonly workload: Workload;
 }
 
-/** Starts step 2 on a follower, and waits for its prompt. */
+/** Starts the copy on a follower, and waits for its prompt. */
 async function startCopy({ nodes }: Cluster): Promise<{ node: Node; copy: Command }> {
-  const metrics = await Promise.all(nodes.map((node) => node.run("curl -sf http://127.0.0.1:2381/metrics")));
-  const leader = nodes.find((_, at) => metrics[at]!.includes("\netcd_server_is_leader 1"));
-  expect(await refusalOf("kubeadm: copy", leader!)).toContain("a node whose etcd is a follower");
-  const node = nodes.findLast((node) => node !== leader)!;
-  logStep(`kubeadm: copy, on ${node.name}`);
-  const copy = node.start(manualBlock("kubeadm: copy"));
+  expect(await refusalOf("copy", await etcdLeaderOf(nodes))).toContain("a node whose etcd is a follower");
+  const node = await etcdFollowerOf(nodes);
+  logStep(`copy, on ${node.name}`);
+  const copy = startStep("copy", node);
   await copy.prints("press Enter");
   return { node, copy };
 }
 
+const stepsAfterCutOver = [
+  "move-ports",
+  "finish",
+  "undo-move-ports",
+  "roll-back stop",
+  "roll-back save",
+  "roll-back restore",
+  "roll-back abandon",
+];
+
 /** Goes as far as a cancellation allows: etcd is frozen, but no node has stopped it. */
 async function cancelAtTheLastMoment(cluster: Cluster): Promise<void> {
   const { nodes, workload } = cluster;
-  await runBlock("kubeadm: prepare", ...nodes);
-  expect(await refusalOf("kubeadm: single node", nodes[0])).toContain("only for a single member");
-  await runBlock("kubeadm: start", ...nodes);
-  expect(await refusalOf("kubeadm: cut over", nodes[0])).toContain("run step 2 first");
-  for (const mark of ["kubeadm: move ports", "kubeadm: roll back: stop", "kubeadm: roll back: save"])
-    expect(await refusalOf(mark, nodes[0])).toContain("has not completed step 3");
-  expect(await refusalOf("kubeadm: roll back: restore", nodes[0])).toContain("stop the API server first");
+  await expectOutOfOrder(["start", "copy", "cut-over", "move-ports", "finish"], nodes[0], "prepare");
+  await runStep("prepare", ...nodes);
+  await expectOutOfOrder(["copy", "cut-over", ...stepsAfterCutOver], nodes[0], "start");
+  await runStep("start", ...nodes);
+  expect(await refusalOf("cut-over", nodes[0])).toContain('run "copy" first');
+  await expectOutOfOrder(["prepare", ...stepsAfterCutOver], nodes[0], "copy");
   const { copy } = await startCopy(cluster);
   await copy.pressEnter();
   await copy.prints("migration complete");
   // The alarm is stored, so an etcd that is started on its old data by mistake does not become ready either.
   expect(await nodes[0].run("curl --silent http://127.0.0.1:2381/readyz")).toContain("CORRUPT");
-  await runBlock("kubeadm: cancel", ...nodes);
+  await copy.succeeds();
+  await runStep("cancel", ...nodes);
   await workload.verify();
   expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
 }
 
-/** Steps 1 and 2. The node of step 2 reboots, so the step is repeated. */
+/** The node of the copy reboots, so the step is repeated. */
 async function copyAcrossReboot(cluster: Cluster): Promise<Command> {
   const { nodes, workload } = cluster;
-  await runBlock("kubeadm: prepare", ...nodes);
-  await runBlock("kubeadm: start", ...nodes);
+  await runStep("prepare", ...nodes);
+  await runStep("start", ...nodes);
   expect(await nodes[0].run("stat -c %a /var/lib/keelson")).toBe("700\n");
   const { node } = await startCopy(cluster);
   await node.reboot();
-  await runBlock("kubeadm: start", node);
+  await runStep("start", node);
   await workload.verify();
   return (await startCopy(cluster)).copy;
 }
 
-/** Step 3. Every API server must continue, with its watches. */
+/** Every API server must continue, with its watches. */
 async function cutOver({ nodes, workload }: Cluster, copy: Command): Promise<void> {
-  const blocks = nodes.map((node) => node.start(manualBlock("kubeadm: cut over")));
-  for (const block of blocks) await block.prints("Waiting for the cut-over");
+  const steps = nodes.map((node) => startStep("cut-over", node));
+  for (const step of steps) await step.prints("Waiting for the cut-over");
   await workload.verify();
   const before = { apiServers: await apiServersOf(...nodes), relists: workload.relists };
-  expect(blocks.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
+  expect(steps.map(({ isRunning }) => isRunning)).toEqual([true, true, true]);
 
   const sinceMs = performance.now();
   await copy.pressEnter();
   expect(await copy.succeeds()).toContain("migration complete: the hashes match");
-  for (const block of blocks) expect(await block.succeeds()).toContain("OK: ");
+  for (const step of steps) expect(await step.succeeds()).toContain("OK: ");
   await workload.verify();
   const [allMs, oneMs] = [workload.longestPauseMs(sinceMs), workload.longestPauseOfOneServerMs(sinceMs)];
   logStep(`the cut-over paused all writes for ${allMs} ms, and those of one API server for ${oneMs} ms`);
   expect(oneMs).toBeLessThan(pauseMsMax);
   expect({ apiServers: await apiServersOf(...nodes), relists: workload.relists }).toEqual(before);
-  expect(await refusalOf("kubeadm: cancel", nodes[0])).toContain("Keelson may have newer data");
+  await expectOutOfOrder(["cancel", "prepare", "start", "finish"], nodes[0], "move-ports");
 }
 
-/** Step 4. Two nodes have lost their redirect in a reboot: one repeats step 3, and the other continues with this step. */
+/** Two nodes lose their redirect in a reboot: one repeats the cut-over, and the other continues with this step. */
 async function movePorts({ nodes, workload }: Cluster): Promise<void> {
   const [first, second, third] = nodes;
   await second.powerOff();
-  expect(await refusalOf("kubeadm: move ports", first)).toMatch(/not safe to stop/i);
+  expect(await refusalOf("move-ports", first)).toMatch(/not safe to stop/i);
   await second.boot();
-  await runBlock("kubeadm: cut over", second);
-  await runBlock("kubeadm: move ports", first);
-  await runBlock("kubeadm: undo move", first);
+  expect(nextStepsIn(await statusOf(second))).toEqual(["cut-over"]);
+  await runStep("cut-over", second);
+  await runStep("move-ports", first);
+  await runStep("undo-move-ports", first);
   await third.reboot();
-  for (const node of [third, second, first]) await runBlock("kubeadm: move ports", node);
+  for (const node of [third, second, first]) await runStep("move-ports", node);
   await workload.verify();
 
-  const list = "keelson ctl member list $tls | cut -d, -f3-5 | sort";
-  expect(await first.run(`. /etc/kubernetes/keelson/common.sh; ${list}`)).toBe(
+  const tls = "--cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key";
+  const list = `keelson ctl member list --endpoints https://127.0.0.1:2379 ${tls} | cut -d, -f3-5 | sort`;
+  expect(await first.run(`cd /etc/kubernetes/pki/etcd && ${list}`)).toBe(
     nodes.map(({ name, address }) => ` ${name}, https://${address}:2380, https://${address}:2379\n`).join(""),
   );
   expect(await storesOf(...nodes)).toEqual(["Keelson", "Keelson", "Keelson"]);
 }
 
-/** Step 5. A node that joins afterwards gets its manifest from the new configuration. */
+/** A node that joins afterwards gets its manifest from the new configuration. */
 async function configureAndReplaceNode({ nodes: [first, , third], workload }: Cluster): Promise<void> {
-  expect(await refusalOf("kubeadm: check configuration", first)).toContain("the image is not");
+  expect(await refusalOf("finish", first)).toContain('has the image "k8s.example.com/etcd:');
   await editConfiguration(first, { etcd: { local: dropInImage } });
-  expect(await refusalOf("kubeadm: check configuration", first)).toContain("dataDir is not");
-  await editConfiguration(first, etcdSectionOf("kubeadm: configuration"));
-  await runBlock("kubeadm: check configuration", first);
+  const refusal = await refusalOf("finish", first);
+  expect(refusal).toContain('the dataDir "/var/lib/etcd"');
+  expect(advisedSectionIn(refusal)).toEqual({
+    etcd: { local: { dataDir: "/var/lib/keelson", ...dropInImage } },
+  });
+  await editConfiguration(first, advisedSectionIn(refusal));
+  expect(await runStep("finish", first)).toContain("There is nothing to run.");
 
   logStep(`kubeadm reset and join, on ${third.name}`);
   await reset(third);
@@ -131,11 +157,7 @@ async function configureAndReplaceNode({ nodes: [first, , third], workload }: Cl
 
 async function upgrade({ nodes, workload }: Cluster): Promise<void> {
   const [first, second] = nodes;
-  // kubeadm replaces the store of a running API server. If the kubelet uses that one, it stalls until a probe may restart
-  // the API server. So this kubelet uses another, as it would behind a load balancer.
-  await first.run(
-    `sed -i s/${first.address}/${second.address}/ /etc/kubernetes/kubelet.conf && systemctl restart kubelet`,
-  );
+  await useApiServerOf(second, first);
   const chooseImage = async (source: string, imageTag: string) => {
     await first.run(`ctr -n k8s.io images tag ${source} ${dropInImage.imageRepository}/etcd:${imageTag}`);
     await editConfiguration(first, { etcd: { local: { imageTag } } });
@@ -143,14 +165,15 @@ async function upgrade({ nodes, workload }: Cluster): Promise<void> {
   };
   const expectUpgradedImage = async () => {
     await workload.verify();
-    expect(first.read("/etc/kubernetes/manifests/etcd.yaml")).toContain("/etcd:3.7.4-1\n");
+    expect(first.read("/etc/kubernetes/manifests/etcd.yaml")).toContain(`/etcd:${upgradedImageTag}\n`);
     expect(await storesOf(first)).toEqual(["Keelson"]);
   };
 
   logStep("kubeadm upgrade apply");
-  await chooseImage(dropInImageName, "3.7.4-1");
+  await chooseImage(dropInImageName, upgradedImageTag);
   expect(await startUpgrade(first).succeeds()).toContain('Component "etcd" upgraded successfully');
   await expectUpgradedImage();
+  await expectHarmlessRepetition("move-ports", first);
 
   logStep("kubeadm upgrade apply, to an image that cannot start");
   await chooseImage(first.software.pauseImageName, "3.7.4-2");
@@ -164,44 +187,47 @@ async function upgrade({ nodes, workload }: Cluster): Promise<void> {
   expect(restored).toMatch(/^keys +\d{3,}$/m);
 }
 
-const rollbackSnapshot = "/var/lib/keelson-rollback.db";
-
-function copySnapshot(from: Node, ...to: readonly Node[]): void {
-  for (const node of to) copyFileSync(from.pathOf(rollbackSnapshot), node.pathOf(rollbackSnapshot));
-}
-
 /** One API server accepts writes again after the snapshot, so no node may restore that. */
 async function abandonRollback({ nodes }: Cluster): Promise<void> {
   const [first, second, third] = nodes;
-  expect(await refusalOf("kubeadm: roll back: save", second)).toContain("is still running");
-  await runBlock("kubeadm: roll back: stop", ...nodes);
-  await runBlock("kubeadm: roll back: save", second);
-  expect(await refusalOf("kubeadm: roll back: restore", third)).toContain(rollbackSnapshot);
+  await expectOutOfOrder(["roll-back save", "roll-back restore"], first, "move-ports");
+  await runStep("roll-back stop", second);
+  expect(await refusalOf("roll-back save", second)).toContain("is still running");
+  await runStep("roll-back stop", first, third);
+  await runStep("roll-back save", second);
+  expect(await refusalOf("roll-back restore", third)).toContain(rollbackSnapshot);
   copySnapshot(second, first, third);
-  await runBlock("kubeadm: roll back: abandon", second);
+  await runStep("roll-back abandon", second);
   for (const node of [first, third])
-    expect(await refusalOf("kubeadm: roll back: restore", node)).toContain("lacks later writes");
+    expect(await refusalOf("roll-back restore", node)).toContain("lacks later writes");
+  // A Keelson that does not respond is no evidence for the snapshot.
+  await stopKubeletAndStore(third);
+  expect(await refusalOf("roll-back restore", third)).toContain("lacks later writes");
 
   // A repetition must not bring back the manifest that the first run has used.
   const manifest = "/etc/kubernetes/manifests/kube-apiserver.yaml";
   await second.run(`echo '# edited' >> ${manifest}`);
-  await runBlock("kubeadm: roll back: abandon", second);
+  await runStep("roll-back abandon", second);
   expect(second.read(manifest)).toEndWith("# edited\n");
 }
 
-/** The first node is as after step 3, and the others as after step 5. */
+/** Keelson has the temporary ports on the first node, and etcd's ports on the others. */
 async function rollBack(cluster: Cluster): Promise<void> {
   const { nodes, workload } = cluster;
   const [first, second, third] = nodes;
-  await runBlock("kubeadm: undo move", first);
+  await runStep("undo-move-ports", first);
+  expect(first.read("/etc/kubernetes/manifests/keelson.yaml")).toContain(`/etcd:${upgradedImageTag}\n`);
   await abandonRollback(cluster);
-  await runBlock("kubeadm: roll back: stop", ...nodes);
-  await runBlock("kubeadm: roll back: save", first);
+  await runStep("roll-back stop", ...nodes);
+  await runStep("roll-back save", first);
   copySnapshot(first, second, third);
-  const overQuota = await withTinyEtcdQuota(second, () => refusalOf("kubeadm: roll back: restore", second));
+  const overQuota = await withTinyEtcdQuota(second, () => refusalOf("roll-back restore", second));
   expect(overQuota).toContain("set --quota-backend-bytes");
   await third.reboot();
-  await runBlock("kubeadm: roll back: restore", ...nodes);
+  const advised = advisedSectionIn(await runStep("roll-back restore", ...nodes));
+  expect(advised.etcd.local).toMatchObject({ dataDir: "/var/lib/etcd", imageRepository: "k8s.example.com" });
+  await editConfiguration(first, advised);
+  expect(await statusOf(first)).toContain("no migration is in progress");
   await workload.verify();
   expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
 }
@@ -214,7 +240,10 @@ isolatedTest(
     const nodes = (await bootNodes(stack, 3)) as [Node, Node, Node];
     logStep("kubeadm init and join, with etcd");
     await init(nodes[0]);
-    for (const node of nodes.slice(1)) await join(node, nodes[0]);
+    await installScript(...nodes);
+    await join(nodes[1], nodes[0]);
+    expect(await refusalOf("prepare", nodes[0])).toContain("join a third node first");
+    await join(nodes[2], nodes[0]);
     const workload = stack.use(new Workload(nodes));
     const cluster = { nodes, workload };
     await workload.verify();

@@ -1,6 +1,6 @@
 /** The programs of a kubeadm control plane node. None of them is installed on this machine: they stay in the tool cache. */
 import { join } from "node:path";
-import { etcdTool } from "./etcd";
+import { etcdTool, olderEtcdTools } from "./etcd";
 import { runGo } from "./go";
 import {
   cachedTool,
@@ -10,13 +10,16 @@ import {
   type Tool,
   unpackDebianPackages,
 } from "./install";
+import { releaseTool } from "./released";
 
 export const kubeadmVersion = "1.34.3";
+/** The minor version before it, from which a test upgrades. */
+export const olderKubeadmVersion = "1.33.4";
 const crictlVersion = "1.34.0";
 
 /** Folders with the programs of conda-forge's three Kubernetes packages. */
-export const kubernetesServerTool = condaPackageTool("kubernetes-server", kubeadmVersion);
-export const kubernetesNodeTool = condaPackageTool("kubernetes-node", kubeadmVersion);
+export const kubernetesServerTool = (version: string): Tool => condaPackageTool("kubernetes-server", version);
+export const kubernetesNodeTool = (version: string): Tool => condaPackageTool("kubernetes-node", version);
 export const kubernetesClientTool = condaPackageTool("kubernetes-client", kubeadmVersion);
 
 /** Neither Debian nor conda-forge has it. */
@@ -48,8 +51,12 @@ export const kubeadmTools: readonly Tool[] = [
   debianTool("curl"),
   debianTool("ip"),
   etcdTool,
-  kubernetesServerTool,
-  kubernetesNodeTool,
+  olderEtcdTools["3.5"],
+  releaseTool("0.7.0"),
+  ...[kubeadmVersion, olderKubeadmVersion].flatMap((version) => [
+    kubernetesServerTool(version),
+    kubernetesNodeTool(version),
+  ]),
   kubernetesClientTool,
   crictlTool,
   containerRuntimeTool,

@@ -26,13 +26,19 @@ export function pageText(page: string): string {
   return readFileSync(join(repositoryDir, page), "utf8");
 }
 
+/** Returns the marked code blocks of a text, in order. */
+export function blocksIn(text: string): MarkedBlock[] {
+  const found = text.matchAll(/^<!-- test: ([^>]+) -->\n\n```\w+\n([\s\S]*?)^```$/gm);
+  return Array.from(found, ([, mark = "", block = ""]) => ({ mark, text: block }));
+}
+
 /** Returns the marked code blocks of a page, in order. Throws if there is no block after a mark. */
 export function markedBlocks(page: string): MarkedBlock[] {
   const text = pageText(page);
-  const found = [...text.matchAll(/^<!-- test: ([^>]+) -->\n\n```\w+\n([\s\S]*?)^```$/gm)];
-  if (found.length !== (text.match(/<!-- test:/g) ?? []).length)
+  const blocks = blocksIn(text);
+  if (blocks.length !== (text.match(/<!-- test:/g) ?? []).length)
     throw new Error(`${page} has a mark without a block`);
-  return found.map(([, mark = "", block = ""]) => ({ mark, text: block }));
+  return blocks;
 }
 
 /** Returns the only code block with this mark. */

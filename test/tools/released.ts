@@ -76,7 +76,7 @@ function build(released: string, scratch: string): string {
   return join(scratch, "dist/keelson");
 }
 
-function releaseTool(release: Release): Tool {
+export function releaseTool(release: Release): Tool {
   const { commit } = releases[release];
   const entry = `keelson-${commit.slice(0, 7)}`;
   return cachedTool(`Keelson ${release}`, "built from the git history", entry, (folder) =>

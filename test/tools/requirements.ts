@@ -35,6 +35,7 @@ export function unitTestPath(): string {
 }
 
 export const actionlintTool = condaTool("actionlint", "actionlint", "1.7.12");
+export const shellcheckTool = condaTool("shellcheck", "shellcheck", "0.11.0");
 
 const systemTools: readonly Tool[] = [
   etcdTool,
@@ -46,6 +47,7 @@ const systemTools: readonly Tool[] = [
   robustnessTool,
   helmTool,
   actionlintTool,
+  shellcheckTool,
   composeTool,
   promtoolTool,
   ...releaseTools,

@@ -1,0 +1,171 @@
+/** `migrate.sh` continues what the shell blocks in the manual of 0.7.0 began, on the Kubernetes and etcd of that time. */
+import { expect } from "bun:test";
+import { isolatedTest } from "../deploy/containers/isolation";
+import { repositoryDir, runToEnd } from "../tools/install";
+import { kubeadmVersion } from "../tools/kubeadm";
+import { blocksIn } from "../tools/manual";
+import { releases } from "../tools/released";
+import {
+  editConfiguration,
+  init,
+  installCurrent,
+  runJobs,
+  startUpgrade,
+  upgradeNode,
+  useApiServerOf,
+} from "./kubeadm";
+import type { Node } from "./node";
+import {
+  bootNodes,
+  etcdFollowerOf,
+  expectCalmKubelets,
+  installTools,
+  logStep,
+  pauseMsMax,
+  startThreeNodes,
+  storesOf,
+  type ThreeNodes,
+} from "./scene";
+import {
+  advisedSectionIn,
+  copySnapshot,
+  expectHarmlessRepetition,
+  installScript,
+  nextStepsIn,
+  refusalOf,
+  runStep,
+  startStep,
+  statusOf,
+} from "./script";
+import { upgradedImageTag } from "./software";
+import { Workload } from "./workload";
+
+function releasedBlock(name: string): string {
+  const page = runToEnd([
+    "git",
+    "-C",
+    repositoryDir,
+    "show",
+    `${releases["0.7.0"].commit}:web/docs/kubernetes.md`,
+  ]);
+  return blocksIn(page).find(({ mark }) => mark === `kubeadm: ${name}`)!.text;
+}
+
+async function runBlock(name: string, ...nodes: readonly Node[]): Promise<void> {
+  logStep(`the block "${name}" of 0.7.0, on ${nodes.map((node) => node.name).join(", ")}`);
+  for (const output of await Promise.all(nodes.map((node) => node.run(releasedBlock(name)))))
+    expect(output).toMatch(/^OK: .*\n$/m);
+}
+
+const nextStepsOn = async (node: Node) => nextStepsIn(await statusOf(node));
+
+/** The script takes over at a different point on each node. */
+async function migrate(nodes: ThreeNodes): Promise<void> {
+  const [first, second, third] = nodes;
+  await runBlock("prepare", ...nodes);
+  expect(await nextStepsOn(third)).toEqual(["start"]);
+  await Promise.all([runBlock("start", first, second), runStep("start", third)]);
+  expect(await nextStepsOn(first)).toEqual(["copy"]);
+
+  const copy = (await etcdFollowerOf(nodes)).start(releasedBlock("copy"));
+  await copy.prints("press Enter");
+  const cutOvers = [
+    first.start(releasedBlock("cut over")),
+    startStep("cut-over", second),
+    startStep("cut-over", third),
+  ];
+  for (const cutOver of cutOvers) await cutOver.prints("Waiting for the cut-over");
+  await copy.pressEnter();
+  await Promise.all([copy, ...cutOvers].map((command) => command.succeeds()));
+
+  expect(await nextStepsOn(first)).toEqual(["move-ports"]);
+  for (const node of nodes) await runStep("move-ports", node);
+  await editConfiguration(first, advisedSectionIn(await refusalOf("finish", first)));
+  await runStep("finish", first);
+}
+
+/** Upgrades Kubernetes by one minor version, and Keelson to the current version with it. */
+async function upgrade(nodes: ThreeNodes): Promise<void> {
+  const [first] = nodes;
+  await editConfiguration(first, { etcd: { local: { imageTag: upgradedImageTag } } });
+  await runJobs(nodes);
+  for (const [at, node] of nodes.entries()) {
+    logStep(`kubeadm upgrade to ${kubeadmVersion}, on ${node.name}`);
+    await useApiServerOf(nodes.at(at - 1)!, node);
+    installCurrent("kubeadm", node);
+    if (node === first) await startUpgrade(node).succeeds();
+    else await upgradeNode(node);
+    installCurrent("kubelet", node);
+    await node.run("systemctl restart kubelet");
+  }
+  for (const node of nodes) {
+    const version = `jsonpath={.status.nodeInfo.kubeletVersion}=v${kubeadmVersion}`;
+    await first.run(`kubectl wait --timeout=4m --for=${version} node ${node.name}`);
+    const served = await node.run(`kubectl --server https://${node.address}:6443 version`);
+    expect(served).toContain(`Server Version: v${kubeadmVersion}`);
+    expect(node.read("/etc/kubernetes/manifests/etcd.yaml")).toContain(`/etcd:${upgradedImageTag}\n`);
+  }
+}
+
+isolatedTest(
+  import.meta.path,
+  "three nodes finish a migration of 0.7.0, upgrade Kubernetes by a minor version, and roll back",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const nodes = await startThreeNodes(stack, "older");
+    const [first, second, third] = nodes;
+    const workload = stack.use(new Workload(nodes));
+    await installScript(...nodes);
+    await workload.verify();
+
+    const sinceMs = performance.now();
+    await migrate(nodes);
+    await workload.verify();
+    await upgrade(nodes);
+    await workload.verify();
+    expect(await storesOf(...nodes)).toEqual(["Keelson", "Keelson", "Keelson"]);
+    const pauseMs = workload.longestPauseMs(sinceMs);
+    logStep(`the longest pause of all writes was ${pauseMs} ms`);
+    expect(pauseMs).toBeLessThan(pauseMsMax);
+    for (const node of nodes) await expectHarmlessRepetition("move-ports", node);
+    expect(await runStep("finish", first)).toContain("There is nothing to run.");
+
+    await Promise.all([runBlock("roll back: stop", first), runStep("roll-back stop", second, third)]);
+    await runStep("roll-back save", first);
+    copySnapshot(first, second, third);
+    await runStep("roll-back restore", ...nodes);
+    await workload.verify();
+    expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
+    expectCalmKubelets(...nodes);
+  },
+  installTools,
+);
+
+isolatedTest(
+  import.meta.path,
+  "a single node finishes and rolls back a migration of 0.7.0, whose shell was killed",
+  async () => {
+    await using stack = new AsyncDisposableStack();
+    const [node] = (await bootNodes(stack, 1, "older")) as [Node];
+    await init(node);
+    const workload = stack.use(new Workload([node]));
+    await installScript(node);
+    const leaveRejectRule = () => node.run(". /etc/kubernetes/keelson/common.sh; iptables -w -I $reject");
+
+    await runBlock("prepare", node);
+    await runBlock("single node", node);
+    await leaveRejectRule();
+    expect(await nextStepsOn(node)).toEqual(["cut-over"]);
+    expect(nextStepsIn(await runStep("cut-over", node))).toEqual(["finish"]);
+    await workload.verify();
+    expect(await storesOf(node)).toEqual(["Keelson"]);
+
+    await leaveRejectRule();
+    await runStep("roll-back stop", node);
+    await runStep("roll-back restore", node);
+    await workload.verify();
+    expect(await storesOf(node)).toEqual(["etcd"]);
+    expectCalmKubelets(node);
+  },
+  installTools,
+);
