@@ -137,7 +137,9 @@ isolatedTest(
 
     await killAndRepeat("roll-back stop", nodes, { orNext: ["roll-back save"] });
     await killAndRepeat("roll-back save", [first], { orNext: ["roll-back restore"] });
-    await killAndRepeat("roll-back abandon", [first], { orNext: ["roll-back stop", "finish"] });
+    await killAndRepeat("roll-back abandon", [first], {
+      orNext: ["roll-back restore", "roll-back stop", "move-ports", "nothing"],
+    });
     await runStep("roll-back stop", first);
     await runStep("roll-back save", first);
     copySnapshot(first, second, third);
