@@ -260,7 +260,7 @@ export function checkDigest(
   if (size < blockBytes || (rest !== digestBytes && rest !== 0)) throw new BadSnapshot(cut);
   if (rest === 0 && !skipHashCheck) {
     const advice =
-      " If this is etcd's member/snap/db, use keelson migrate --from-data-dir to read it together with " +
+      ". If this is etcd's member/snap/db, use keelson migrate --from-data-dir to read it together with " +
       "etcd's write-ahead log, or --skip-hash-check to read only the database";
     throw new BadSnapshot(kind.layout === "etcd" ? cut + advice : cut);
   }
