@@ -139,7 +139,6 @@ export const exclusiveFiles: readonly string[] = [
   "test/faults/scenarios.test.ts",
   "test/faults/stop.test.ts",
   "test/faults/strangers.test.ts",
-  "test/kubeadm/interruptions.test.ts",
   "test/kubeadm/released-blocks.test.ts",
   "test/kubeadm/single-node.test.ts",
   "test/kubeadm/three-nodes.test.ts",

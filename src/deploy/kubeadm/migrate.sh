@@ -22,13 +22,15 @@ Migrate:
   move-ports         on one node at a time   move Keelson to etcd's ports
   finish             on one node             check kubeadm's configuration
 
-Go back:
+Undo a step:
   cancel             on each node            remove Keelson, before the cut-over
   undo-move-ports    on one node at a time   return Keelson to the temporary ports
+  roll-back abandon  on each node            stay with Keelson, before a rollback has restored the data
+
+Roll back to etcd:
   roll-back stop     on each node            stop the API server
   roll-back save     on one node             save a snapshot of Keelson
   roll-back restore  on all nodes at once    start etcd with the current data
-  roll-back abandon  on each node            stay with Keelson, and start the API server
 
 A control plane with a single node does not need start, copy, move-ports or roll-back save.
 END
@@ -59,7 +61,8 @@ api_server=https://127.0.0.1:6443
 #   kube-apiserver.yaml  the API server's manifest, while a step has stopped it
 #   canceling            "cancel" has started
 #   rolling-back         "roll-back stop" has started
-#   rolled-back          etcd's data directory has the current data
+#   temporary-ports      "roll-back restore" found Keelson on the temporary ports
+#   rolled-back          etcd's data directory has the current data; with several nodes, the snapshot's revision
 state=/etc/kubernetes/keelson
 
 # --- Messages, files and waits ----------------------------------------------------------------------------------------
@@ -129,9 +132,14 @@ flag_in() { sed -n "s/^ *- --$2=//p" "$1"; }
 image_in() { sed -n 's/^[ -]*image: //p' "$1"; }
 etcd_flag() { flag_in "$state/etcd-original.yaml" "$1"; }
 is_installed() { [ -e "$manifests/$1.yaml" ]; }
+has_store() { is_installed etcd || is_installed keelson; }
 is_single_node() { [ -e "$state/members" ] && [ "$(wc -l < "$state/members")" = 1 ]; }
 has_cut_over() { [ -e "$state/etcd.yaml" ]; }
 member_urls() { sed "s/.*=//; s/:2380\$/:$1/" "$state/members"; }
+revision_in() { keelson snapshot status --skip-hash-check "$1" | awk '$1 == "revision" { print $2 }'; }
+
+# Usage: stores_data_in MANIFEST DIRECTORY
+stores_data_in() { [ "$(flag_in "$1" data-dir)" = "$2" ] && grep -q "^ *path: $2\$" "$1"; }
 
 keelson_image() {
   if [ -e "$state/image" ]; then
@@ -146,17 +154,22 @@ etcd_is_back() {
   has_cut_over && is_installed etcd && [ "$(image_in "$manifests/etcd.yaml")" = "$(image_in "$state/etcd-original.yaml")" ]
 }
 
+# On a single node, the rollback in the manual of 0.7.0 wrote no marker.
+was_restored_by_0_7_0() { is_single_node && etcd_is_back && ! is_installed kube-apiserver; }
+
 current_stage() {
   if [ ! -s "$state/members" ]; then
     echo none
   elif [ -e "$state/canceling" ]; then
     echo canceling
-  elif [ -e "$state/rolled-back" ]; then
+  elif [ -e "$state/rolled-back" ] || was_restored_by_0_7_0; then
     echo restored
-  elif [ -e "$state/rolling-back" ] || etcd_is_back; then
+  elif [ -e "$state/rolling-back" ]; then
     echo rolling-back
   elif ! has_cut_over; then
     if is_single_node || [ ! -e "$state/etcd-final.yaml" ]; then echo prepared; else echo started; fi
+  elif etcd_is_back || { is_installed etcd && is_etcd "$etcd_pod"; }; then
+    echo replaced-by-etcd
   elif ! is_installed kube-apiserver; then
     if is_single_node; then echo rolling-back; else echo moving-ports; fi
   elif is_installed keelson || ! is_installed etcd; then
@@ -169,7 +182,10 @@ current_stage() {
 is_stage() { [[ " $* " = *" $(current_stage) "* ]]; }
 
 require_stage() {
-  if is_stage "$@"; then return; fi
+  is_stage "$@" || refuse_step
+}
+
+refuse_step() {
   echo "ERROR: step \"$step\" cannot run now. Nothing was changed." >&2
   print_status >&2
   exit 1
@@ -199,10 +215,25 @@ ask_etcd() { keelson "$@" --endpoints "$(etcd_flag advertise-client-urls)" "${tl
 keelson_member_names() { ask_keelson ctl member list --consistency s | awk -F', ' '{ print $3 }' | sort; }
 keelson_has_data() { [ -n "$(ask_keelson ctl get /registry/namespaces/default --keys-only 2> /dev/null)" ]; }
 
+# An API server that has run has written its own lease. Comparing revisions would be too strict, because leases expire.
+keelson_key_newer_than() {
+  ask_keelson ctl get '' --prefix --keys-only --limit 1 --min-mod-rev $(($1 + 1)) --consistency s --command-timeout 5m
+}
+
+etcd_accepts_writes() {
+  local url
+  for url in $(member_urls 2379); do
+    if is_etcd "$url" && passes "${tls[@]}" "$url/health"; then return; fi
+  done
+  false
+}
+
 # "keelson migrate" freezes etcd, which fails its /health. Keelson's /health fails from the start of the copy until
 # both have the same data.
 keelson_has_taken_over() { passes "$temporary_pod/health" && ! passes "$etcd_pod/health"; }
-was_canceled_elsewhere() { keelson_has_data && passes "$temporary_pod/health" && passes "$etcd_pod/health"; }
+
+# Asks all members, because the /health of this node's etcd also fails if it is down.
+was_canceled_elsewhere() { keelson_has_data && passes "$temporary_pod/health" && etcd_accepts_writes; }
 
 ask_api_server() {
   kubectl --kubeconfig /etc/kubernetes/admin.conf --server "$api_server" --tls-server-name kubernetes \
@@ -248,7 +279,7 @@ stop_kubelet() {
   sleep 5
 }
 
-# While the kubelet runs, crictl can miss a container that is just starting, which would then keep its ports.
+# While the kubelet runs, crictl can miss a container that is just starting, which would then keep its ports and files.
 stop_pods_even_if_starting() {
   local pod
   stop_kubelet
@@ -269,14 +300,15 @@ save_keelson_manifest() {
   fi
 }
 
-# An interrupted step can leave a node without any store.
+# An interrupted step can leave a node without any store. Keelson returns to the ports that it had: the members would not
+# find each other if all changed their ports at once.
 start_keelson_if_stopped() {
-  if is_installed etcd || is_installed keelson; then
+  if has_store; then
     systemctl start kubelet
   else
     stop_pods_even_if_starting etcd keelson
     remove_redirect
-    replace_etcd_pod etcd-final.yaml
+    if [ -e "$state/temporary-ports" ]; then start_temporary_pod; else replace_etcd_pod etcd-final.yaml; fi
   fi
 }
 
@@ -290,10 +322,14 @@ wait_for_keelson() {
   wait_until "Keelson to be ready" "${advice# } $(log_advice $pod)" keelson_is_ready "$(keelson_pod)"
 }
 
-start_api_server() {
+install_api_server() {
   resume_kubelet
   is_installed kube-apiserver || mv "$state/kube-apiserver.yaml" "$manifests/"
   sync "$manifests"
+}
+
+start_api_server() {
+  install_api_server
   wait_until "the API server to be ready" \
     "If it has failed before, the kubelet delays its start by up to five minutes. $(log_advice kube-apiserver)" \
     passes "$api_server/readyz"
@@ -342,6 +378,8 @@ inspect_node() {
       fail "the API server does not have --$flag: adapt this script to its address"
   done
   [ -z "$(flag_in "$manifests/etcd.yaml" wal-dir)" ] || fail "etcd has --wal-dir: adapt this script to move that directory too"
+  stores_data_in "$manifests/etcd.yaml" "$(flag_in "$manifests/etcd.yaml" data-dir)" ||
+    fail "etcd's --data-dir is not the path of a hostPath volume: adapt this script to its volumes"
   etcd_is_ready "$etcd_pod" || fail "$etcd_pod/readyz fails: etcd must be ready, and have version 3.5.11 or later"
   passes "$api_server/readyz" || fail "$api_server/readyz fails: the API server must be ready"
   mkdir -p "$state"
@@ -370,6 +408,10 @@ start_temporary_pod() {
 
 skip_on_single_node() {
   if is_single_node; then succeed "a single node does not need this step"; fi
+}
+
+require_not_canceled() {
+  ! was_canceled_elsewhere || fail "etcd accepts writes again, so Keelson's copy is outdated: run \"cancel\" on each node"
 }
 
 require_safe_to_stop() {
@@ -410,6 +452,7 @@ step_copy() {
   if is_single_node; then require_stage prepared; else require_stage started; fi
   skip_on_single_node
   wait_for_keelson "Run \"start\" on all nodes first."
+  require_not_canceled
   if keelson_has_data && keelson_has_taken_over; then succeed "Keelson has already taken over the data"; fi
   # The copy hashes the whole store. On the leader, that would delay all writes.
   has_metric "$etcd_pod" 'etcd_server_is_leader 0$' || fail "run this step on a node whose etcd is a follower"
@@ -428,9 +471,10 @@ cut_over_one_of_several() {
   is_installed keelson || fail "Keelson is not running on the temporary ports: run \"start\" first"
   wait_for_keelson
   keelson_has_data || fail "Keelson has no data: run \"copy\" first"
-  ! was_canceled_elsewhere || fail "etcd accepts writes again, so Keelson's copy is outdated: run \"cancel\" on each node"
+  require_not_canceled
   if ! has_cut_over && ! cmp -s "$manifests/etcd.yaml" "$state/etcd-original.yaml"; then
-    echo "etcd's manifest has changed since \"start\", so Keelson's final manifest is generated again"
+    echo "etcd's manifest has changed since \"start\", so $state/etcd-final.yaml is generated again." \
+      "If you have edited that file, repeat your edits before \"move-ports\"."
     save_output "$state/etcd-original.yaml" cat "$manifests/etcd.yaml"
     write_final_manifest
   fi
@@ -440,9 +484,8 @@ cut_over_one_of_several() {
   add_redirect
   # Without its manifest, etcd cannot serve stale data after a reboot has removed the redirect.
   stop_pod etcd
-  wait_until "the API server to read from Keelson" \
-    "If it has failed before, the kubelet delays its start by up to five minutes. $(log_advice kube-apiserver)" \
-    api_server_reads
+  start_api_server
+  wait_until "the API server to read from Keelson" "$(log_advice kube-apiserver)" api_server_reads
   succeed "this API server uses Keelson"
 }
 
@@ -578,21 +621,30 @@ succeed_if_back_on_etcd() {
   if is_stage none && etcd_is_ready "$etcd_pod"; then succeed "this node uses etcd"; fi
 }
 
+require_no_writes_after_copy() {
+  local revision newer
+  revision=$(ask_etcd ctl get / --consistency s --write-out fields | awk '$1 == "\"Revision\"" { print $3 }')
+  newer=$(keelson_key_newer_than "$revision")
+  [ -z "$newer" ] || fail "Keelson has writes that etcd lacks: continue the migration, or roll it back"
+}
+
 step_cancel() {
   local url
   take_lock "$copy_lock"
   succeed_if_back_on_etcd
   require_stage prepared started canceling
   for url in $(member_urls 2379); do
-    is_etcd "$url" || fail "etcd is not running at $url, so Keelson may have newer data: start etcd there." \
-      "If that node has run \"cut-over\", continue the migration, or roll it back"
+    is_etcd "$url" || fail "etcd is not running at $url, so Keelson may have newer data." \
+      "If that node has run \"cut-over\", do not start etcd: continue the migration, or roll it back." \
+      "Otherwise, run this step again when that node is up"
   done
+  if is_stage started && keelson_has_taken_over; then require_no_writes_after_copy; fi
   mark canceling
   resume_kubelet
   if ! is_single_node && [ -e "$state/etcd-final.yaml" ]; then
     ask_etcd ctl alarm disarm
     remove_redirect
-    stop_pod keelson
+    stop_pods_even_if_starting keelson
     find "$keelson_data" -mindepth 1 -delete
   fi
   wait_until "etcd to be ready" \
@@ -620,6 +672,34 @@ require_quota_for() {
     fail "the data exceeds etcd's quota: set --quota-backend-bytes well above $size in $state/etcd-original.yaml"
 }
 
+# A single node converts the data in place.
+require_same_data_directory() {
+  stores_data_in "$1" "$(etcd_flag data-dir)" ||
+    fail "Keelson's data is no longer in $(etcd_flag data-dir): put its new path into $state/etcd-original.yaml," \
+      "for both --data-dir and the volume"
+}
+
+mark_restored() {
+  if [ -e "$state/rolled-back" ]; then return; fi
+  if is_single_node; then mark rolled-back; else save_output "$state/rolled-back" revision_in "$snapshot"; fi
+}
+
+# Returns to Keelson if etcd has never had a quorum here, for example because the nodes restored different snapshots.
+# A write that etcd has acknowledged is on a majority of the nodes, so Keelson cannot get a quorum after one.
+undo_restore() {
+  local restored_revision
+  if is_single_node || is_installed kube-apiserver; then refuse_step; fi
+  # The blocks of 0.7.0 left this file empty.
+  restored_revision=$(grep . "$state/rolled-back" || revision_in "$snapshot")
+  stop_pods_even_if_starting etcd
+  if [ "$(revision_in "$(etcd_flag data-dir)/member/snap/db")" != "$restored_revision" ]; then
+    replace_etcd_pod etcd-original.yaml
+    fail "etcd may have accepted writes since the restore: complete the rollback with \"roll-back restore\""
+  fi
+  mark rolling-back
+  rm "$state/rolled-back"
+}
+
 step_roll_back_stop() {
   # While its etcd is healthy, a node has either not cut over yet, or has already returned.
   if is_etcd "$etcd_pod" && passes "$etcd_pod/health"; then
@@ -627,12 +707,16 @@ step_roll_back_stop() {
   else
     require_stage started cut-over moving-ports migrated rolling-back restored
   fi
+  if is_stage restored; then undo_restore; fi
   # These checks only avoid a useless outage. The later steps do not depend on them.
+  if is_single_node && is_installed etcd; then require_same_data_directory "$manifests/etcd.yaml"; fi
   if keelson_is_live "$(keelson_pod)"; then require_same_members; fi
   require_image "$(image_in "$state/etcd-original.yaml")"
   mark rolling-back
-  rm -f "$snapshot" "$state/rolled-back"
+  rm -f "$snapshot"
   stop_pod kube-apiserver
+  # The snapshot needs a quorum of Keelson.
+  if ! is_single_node && ! has_store; then start_keelson_if_stopped; fi
   succeed "the API server is stopped"
 }
 
@@ -646,7 +730,7 @@ step_roll_back_save() {
   local url
   require_stopped_api_server
   skip_on_single_node
-  has_cut_over || fail "run this step on a node that has completed \"cut-over\""
+  has_cut_over || fail "run this step on a node that has completed \"cut-over\". If none has, run \"roll-back abandon\" on each node"
   for url in $(member_urls 6443); do
     ! curl --silent --noproxy '*' --insecure --max-time 5 --output /dev/null "$url" ||
       fail "the API server at $url is still running: run \"roll-back stop\" on that node first"
@@ -660,15 +744,7 @@ step_roll_back_save() {
   succeed "the snapshot is saved"
 }
 
-etcd_has_quorum() {
-  local url
-  for url in $(member_urls 2379); do
-    if is_etcd "$url" && passes "${tls[@]}" "$url/health"; then return; fi
-  done
-  false
-}
-
-can_check_snapshot() { keelson_is_live "$(keelson_pod)" || etcd_has_quorum; }
+can_check_snapshot() { keelson_is_live "$(keelson_pod)" || etcd_accepts_writes; }
 
 # Each acknowledged write is on a majority of the nodes, and etcd needs a majority too. So if the snapshot lacks a write,
 # etcd cannot start, as long as each node of its first majority has asked its own Keelson. Later nodes need not ask:
@@ -679,11 +755,9 @@ require_current_snapshot() {
   wait_until "this node's Keelson to respond, or for etcd to run on the other nodes" \
     "Run this step on the other nodes too. If it waits there as well, start Keelson on a majority of the nodes." \
     can_check_snapshot
-  if ! keelson_is_live "$(keelson_pod)" && etcd_has_quorum; then return; fi
-  revision=$(keelson snapshot status "$snapshot" | awk '$1 == "revision" { print $2 }')
-  # Equal revisions would be too strict, because leases expire meanwhile. An API server that has run writes its own lease.
-  newer=$(ask_keelson ctl get '' --prefix --keys-only --limit 1 --min-mod-rev $((revision + 1)) \
-    --consistency s --command-timeout 5m)
+  if ! keelson_is_live "$(keelson_pod)" && etcd_accepts_writes; then return; fi
+  revision=$(revision_in "$snapshot")
+  newer=$(keelson_key_newer_than "$revision")
   [ -z "$newer" ] || fail "the snapshot lacks later writes: start again with \"roll-back stop\" on each node"
 }
 
@@ -697,6 +771,7 @@ restore_snapshot() {
   keelson migrate --to-etcd --data-dir "$restored_data"
   require_quota_for "$restored_data"
   require_current_snapshot
+  if is_installed keelson; then mark temporary-ports; fi
   stop_pods_even_if_starting etcd keelson
   remove_redirect
   mkdir -p "$(etcd_flag data-dir)"
@@ -707,6 +782,7 @@ restore_snapshot() {
 convert_data_directory() {
   local data_dir report
   data_dir=$(etcd_flag data-dir)
+  require_same_data_directory "$state/etcd-final.yaml"
   stop_pods_even_if_starting kube-apiserver etcd
   # Keelson creates this file when it imports the directory.
   if [ -e "$data_dir/proxy" ]; then
@@ -724,13 +800,13 @@ step_roll_back_restore() {
   local advice=""
   succeed_if_back_on_etcd
   if ! is_stage restored; then
-    # A single node whose etcd is back has only its last steps left, also if the blocks of 0.7.0 got it there.
-    if ! is_stage rolling-back || ! is_single_node || ! etcd_is_back; then require_stopped_api_server; fi
+    require_stopped_api_server
     save_keelson_manifest
     if is_single_node; then convert_data_directory; else restore_snapshot; fi
-    mark rolled-back
   fi
-  is_single_node || advice="Run this step on all nodes. They must have the same $snapshot: compare its sha256sum. "
+  mark_restored
+  is_single_node || advice="Run this step on all nodes. Compare the sha256sum of $snapshot on them. If it differs, \
+press Ctrl-C, and start again with \"roll-back stop\" on each node that is waiting. "
   replace_etcd_pod etcd-original.yaml
   wait_until "etcd to be ready" "$advice$(log_advice etcd)" etcd_is_ready "$etcd_pod"
   start_api_server
@@ -741,14 +817,14 @@ step_roll_back_restore() {
 
 step_roll_back_abandon() {
   require_stage rolling-back moving-ports cut-over migrated
-  ! etcd_is_back || fail "this node has already returned to etcd: complete the rollback"
   start_keelson_if_stopped
   wait_for_keelson "If a majority of the nodes has restored the snapshot, you must complete the rollback."
   if has_cut_over && is_installed keelson; then add_redirect; fi
-  start_api_server
+  # A node that has missed the cut-over has no store for its API server until it completes that step.
+  if has_cut_over; then start_api_server; else install_api_server; fi
   rm -rf "$restored_data" "$snapshot"
-  rm -f "$state/rolling-back"
-  succeed "the API server is running"
+  rm -f "$state/temporary-ports" "$state/rolling-back"
+  succeed "the rollback is abandoned on this node"
 }
 
 # --- Status -----------------------------------------------------------------------------------------------------------
@@ -787,12 +863,12 @@ print_status_before_cut_over() {
   elif ! keelson_has_data; then
     echo "This node uses etcd. Keelson runs on the temporary ports, and has no copy of the data yet."
     next "when all nodes have completed \"start\", on one node whose etcd is a follower" copy
-  elif keelson_has_taken_over; then
-    echo "Keelson has taken over the data, but this node's API server still uses the frozen etcd."
-    next "now, on each node that has not completed it" cut-over
   elif was_canceled_elsewhere; then
     echo "This node uses etcd, which accepts writes again. Keelson's copy is outdated."
     next "on each node" cancel
+  elif keelson_has_taken_over; then
+    echo "Keelson has taken over the data, but this node's API server still uses the frozen etcd."
+    next "now, on each node that has not completed it" cut-over
   else
     echo "This node uses etcd. Keelson has a copy of the data, which is current only while \"copy\" runs."
     is_locked "$copy_lock" || next "unless it is running on another node, on one node whose etcd is a follower" copy
@@ -825,11 +901,7 @@ print_status_after_cut_over() {
 }
 
 print_status_of_rollback() {
-  if is_single_node && etcd_is_back; then
-    echo "A rollback has started etcd, but is not complete."
-    next "on this node" "roll-back restore"
-    return
-  elif is_installed kube-apiserver; then
+  if is_installed kube-apiserver; then
     echo "A rollback has started, but this node's API server is not stopped."
     next "on each node" "roll-back stop"
   elif is_single_node; then
@@ -843,7 +915,7 @@ print_status_of_rollback() {
     echo "A rollback has stopped this node's API server. Copy the same $snapshot to that path on all nodes."
     next "on all nodes at once" "roll-back restore"
   fi
-  etcd_is_back || echo "To stay with Keelson instead, on each node: $0 roll-back abandon"
+  echo "To stay with Keelson instead, on each node: $0 roll-back abandon"
 }
 
 print_status() {
@@ -868,6 +940,11 @@ print_status() {
     restored)
       echo "A rollback has given etcd the data, but is not complete."
       next "on each node that has not completed it" "roll-back restore"
+      ;;
+    replaced-by-etcd)
+      echo "This node has etcd again, although $state is from a migration to Keelson."
+      echo "If you have reset the node, or returned to etcd with the current data, delete that directory."
+      echo "Otherwise, etcd's data is outdated: put Keelson's image and data directory back into $manifests/etcd.yaml now."
       ;;
   esac
 }
