@@ -649,6 +649,7 @@ step_cancel() {
   fi
   wait_until "etcd to be ready" \
     "If it is frozen, run \"cancel\" on a node that has run \"start\". $(log_advice etcd)" etcd_is_ready "$etcd_pod"
+  start_api_server
   delete_state
   succeed "the migration is canceled"
 }
