@@ -84,6 +84,19 @@ async function migrate(nodes: ThreeNodes): Promise<void> {
   await runStep("finish", first);
 }
 
+/**
+ * A kubelet of another version recreates the static pods a few seconds after its start. Upgrading the next node before
+ * they are back would stop a second member.
+ */
+async function upgradeKubelet(node: Node): Promise<void> {
+  installCurrent("kubelet", node);
+  await node.run("systemctl restart kubelet");
+  const isReady = `curl --silent --fail --max-time 2 127.0.0.1:2381/readyz &&
+    curl --silent --fail --max-time 2 --insecure https://127.0.0.1:6443/readyz`;
+  await node.run(`ready_since=$SECONDS
+    while ((SECONDS - ready_since < 15)); do { ${isReady}; } > /dev/null || ready_since=$SECONDS; sleep 0.5; done`);
+}
+
 /** Upgrades Kubernetes by one minor version, and Keelson to the current version with it. */
 async function upgrade(nodes: ThreeNodes): Promise<void> {
   const [first] = nodes;
@@ -95,8 +108,7 @@ async function upgrade(nodes: ThreeNodes): Promise<void> {
     installCurrent("kubeadm", node);
     if (node === first) await startUpgrade(node).succeeds();
     else await upgradeNode(node);
-    installCurrent("kubelet", node);
-    await node.run("systemctl restart kubelet");
+    await upgradeKubelet(node);
   }
   for (const node of nodes) {
     const version = `jsonpath={.status.nodeInfo.kubeletVersion}=v${kubeadmVersion}`;
