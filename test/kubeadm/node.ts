@@ -11,7 +11,7 @@ import { createCgroups, removeCgroups } from "./cgroups";
 import { Command, patienceMs } from "./command";
 import type { Software } from "./software";
 
-/** The address of the test, as the nodes see it. */
+/** The address at which the nodes reach the test process. */
 export const gateway = "10.0.0.254";
 const environment = {
   HOME: "/root",

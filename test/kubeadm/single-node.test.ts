@@ -138,7 +138,7 @@ isolatedTest(
     await changeImage(first, workload, startUnrelatedPod);
     await editConfiguration(first, etcdSectionOf("kubeadm: image"));
     await runStep("finish", first);
-    // As an upgrade would, but without a restart of the pod.
+    // An upgrade changes the manifest. Adding a comment does too, but does not restart the pod.
     await first.run("echo '# edited' >> /etc/kubernetes/manifests/etcd.yaml");
     for (const step of ["cut-over", "move-ports"]) await expectHarmlessRepetition(step, first);
     logStep("kubeadm join");

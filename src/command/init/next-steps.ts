@@ -67,7 +67,7 @@ const steps: Readonly<Record<DeploymentKind, (directory: string, setup: TlsSetup
   ],
   kubeadm: (directory) => [
     "Take a snapshot of etcd, and review migrate.sh.",
-    "Copy migrate.sh and keelson to each control plane node. It must be able to pull Keelson's drop-in etcd image.",
+    "Copy migrate.sh and keelson to each control plane node. Each node must be able to pull Keelson's drop-in etcd image.",
     `Run the script there as root. Without a step, it prints what to run next:
      ${directory}/migrate.sh`,
   ],
