@@ -76,7 +76,8 @@ function fairCatchUp(
     const [next] = stream.unsynced;
     if (next === undefined || queued.has(stream)) return;
     queued.add(stream);
-    scheduler.catchUp(stream.owner ?? ownWatches, fromBinaryString(next.group.interest.start), () => {
+    const key = fromBinaryString(next.group.interest.start);
+    scheduler.catchUp(stream.owner ?? ownWatches, key, stream.unsynced.size, () => {
       queued.delete(stream);
       try {
         if (!host.stopping) step(hubOf(), stream);

@@ -17,18 +17,31 @@ const averagedTicks = 3;
 const factorMax = 6;
 const increase = 1;
 const decrease = 0.1;
+/**
+ * The brake applies only if this many requests have waited at once within the last `queueMemoryTicks`. A few lists or
+ * catch-ups take turns with light requests anyway, so pauses would only slow them down.
+ */
+const queuedMin = 6;
+const queueMemoryTicks = 20;
 
 export class Brake {
   /** The length of a pause, as a multiple of the work before it. */
   factor = 0;
   #waitingShare = 0;
+  #ticksSinceQueue = Infinity;
   #last: { readonly atMs: number; readonly waitedMs: number } | undefined;
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs" | "processorWaitMs">) {}
 
+  /** Reports a number of requests that wait for their turn. */
+  noticeQueue(requests: number): void {
+    if (requests >= queuedMin) this.#ticksSinceQueue = 0;
+  }
+
   tick(hasBystanders: boolean): void {
+    const mayEngage = ++this.#ticksSinceQueue <= queueMemoryTicks && hasBystanders;
     const last = this.#last;
-    const waitedMs = hasBystanders ? this.clock.processorWaitMs?.() : undefined;
+    const waitedMs = mayEngage ? this.clock.processorWaitMs?.() : undefined;
     const atMs = this.clock.monotonicMs();
     this.#last = waitedMs === undefined ? undefined : { atMs, waitedMs };
     if (waitedMs === undefined || last === undefined) {

@@ -338,6 +338,31 @@ describe("reads", () => {
     expect(Math.abs(one.latenciesMs.length - 200)).toBeLessThan(3);
   });
 
+  /** The brake's factor beside a light writer, while CPU is scarce and `request` is repeated. */
+  function brakeFactor(inFlight: number, request: (scheduler: Scheduler) => Promise<void>): number {
+    const { scheduler, writer, load, measure } = contend(stage({ waitingShare: 0.5 }));
+    load(writer("tenant", "/y/"), { intervalMs: 7 });
+    load(() => request(scheduler), { inFlight });
+    measure();
+    return scheduler.stats.pauseFactor;
+  }
+
+  test("the brake pauses a flood of lists or watches, but not a lone one", () => {
+    const call = callOf("noisy", "/x/");
+    const slice = (scheduler: Scheduler) => {
+      scheduler.noticeRead(call, false);
+      return scheduler.nextSlice(call, 4);
+    };
+    const catchUp = (watchers: number) => (scheduler: Scheduler) =>
+      new Promise<void>((resolve) =>
+        scheduler.catchUp(call, Buffer.from("/x/"), watchers, () => resolve(scheduler.didSlice(4, 0))),
+      );
+    expect([brakeFactor(2, slice), brakeFactor(1, catchUp(1))]).toEqual([0, 0]);
+    expect([brakeFactor(8, slice), brakeFactor(8, catchUp(1)), brakeFactor(1, catchUp(100))]).toEqual([
+      6, 6, 6,
+    ]);
+  });
+
   test("a gate keeps slots for other prefixes and callers, and its full queue refuses only the flow that fills it", () => {
     const staged = stage();
     contend(staged);

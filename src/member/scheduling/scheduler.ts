@@ -242,8 +242,10 @@ export class Scheduler {
 
   /**
    * Runs one step of a watcher's catch-up in its flow's turn. `step` must call {@link didSlice}, and must not throw.
+   * A stream queues one step at a time for all of its `laggingWatchers`.
    */
-  catchUp(owner: Requester, key: Uint8Array, step: () => void): void {
+  catchUp(owner: Requester, key: Uint8Array, laggingWatchers: number, step: () => void): void {
+    this.#brake.noticeQueue(laggingWatchers);
     const { caller, remote } = owner;
     if (remote !== undefined) this.#noticeInBoth(caller.user, this.#addressOf(remote), key);
     this.#push(this.#flowOf("watch", owner, key), owner, step);
@@ -256,6 +258,8 @@ export class Scheduler {
     this.#eventLoop.elapsed(tickMs);
     this.#writes.elapsed(tickMs);
     if (++this.#ticks % (periodMs / tickMs) === 0) this.#bystanders.endPeriod();
+    const { waitingReads, waitingWrites } = this.stats;
+    this.#brake.noticeQueue(waitingReads + waitingWrites);
     this.#brake.tick(this.#bystanders.exist);
     if (this.#ticks % delayPeriodTicks === 0) this.delays.rotate();
     if (this.#ticks % sweepTicks !== 0) return;
