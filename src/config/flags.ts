@@ -348,7 +348,7 @@ const flags = {
   ),
   "backend-batch-interval": member(
     durationFromZero,
-    "100ms",
+    "1s",
     "maximum time before applied writes are committed to the database",
   ),
   "max-txn-ops": member(

@@ -95,7 +95,7 @@ test("by default, a member uses etcd's ports and defaults, and stores data in <n
     },
     txnOpsMax: 128,
     requestBytesMax: 1_572_864,
-    backendBatchIntervalMs: 100,
+    backendBatchIntervalMs: 1_000,
     unsafeNoFsync: false,
     autoCompaction: undefined,
     compactionBatchRevisions: 1000,

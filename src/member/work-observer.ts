@@ -23,8 +23,8 @@ export interface WorkObserver {
   compactionEnded(tookMs: number): void;
   /** A defragmentation begins. The returned function is called when it ends, whether it succeeds or not. */
   defragmentationBegins(): () => void;
-  /** A checkpoint has updated and synced the database file. */
-  checkpointEnded(tookMs: number): void;
+  /** A checkpoint has updated and synced the database file. It spent `pacedMs` of `tookMs` writing at a limited rate. */
+  checkpointEnded(tookMs: number, pacedMs: number): void;
   /**
    * The member has released a snapshot that it opened for export in etcd's format. `tookMs` is how long it was open.
    */

@@ -63,11 +63,14 @@ export function createMetrics(options: MetricsOptions = {}) {
      */
     snap: {
       /** Seconds. */
-      save: duration("etcd_debugging_snap_save_total_duration_seconds", "Duration of database checkpoints."),
+      save: duration(
+        "etcd_debugging_snap_save_total_duration_seconds",
+        "Duration of database checkpoints, including paced writes.",
+      ),
       /** Seconds. */
       sync: duration(
         "etcd_snap_fsync_duration_seconds",
-        "Time spent writing and syncing the database file during checkpoints.",
+        "Time spent writing and syncing the database file during checkpoints, without paced writes.",
       ),
       /** Seconds. */
       databaseSync: duration(

@@ -72,9 +72,9 @@ export function workObserver(metrics: Metrics): WorkObserver {
         backend.defrag.observe((performance.now() - beganAtMs) / 1_000);
       };
     },
-    checkpointEnded(tookMs) {
+    checkpointEnded(tookMs, pacedMs) {
       snap.save.observe(tookMs / 1_000);
-      snap.sync.observe(tookMs / 1_000);
+      snap.sync.observe(Math.max(0, tookMs - pacedMs) / 1_000);
     },
     snapshotTaken: (tookMs) => backend.snapshot.observe(tookMs / 1_000),
     hashed: (tookMs, atRevision) => (atRevision ? mvcc.hashRevision : mvcc.hash).observe(tookMs / 1_000),

@@ -341,6 +341,12 @@ export class StateMachine {
     else guard.committed();
   }
 
+  /** Like {@link flush}, but adds a commit to SQLite's WAL even if nothing has changed. */
+  flushEvenIfUnchanged(): void {
+    this.#now.journal.rewriteFormat();
+    this.flush();
+  }
+
   /**
    * Redoes the next slice of the writes that a failed SQLite commit lost. Returns true when all are redone. Reads can
    * run between calls.

@@ -74,6 +74,9 @@ export interface RowReader {
   close(): void;
 }
 
+/** Asked repeatedly while a job writes to the disk at a limited rate. After it returns false, the job runs at full speed. */
+export type MayPace = () => boolean;
+
 export type GraftOutcome = "grafted" | "staged file is damaged";
 
 /**
@@ -95,8 +98,10 @@ export interface DatabaseJobs {
   readonly isBroken: boolean;
   /** Size of SQLite's WAL file. */
   readonly walBytes: number;
+  /** The total time that was spent writing at a limited rate. It says nothing about the disk's speed. */
+  readonly pacedMs: number;
   /** Makes a checkpoint and resolves with the new covered index. */
-  checkpoint(): Promise<LogIndex>;
+  checkpoint(mayPace?: MayPace): Promise<LogIndex>;
   /**
    * Opens an image of the current database. The caller must close the image. If the disk is too full to commit all
    * applied entries to SQLite, this rejects with a DatabaseFullError. With `behindAllowed`, it instead returns an image
@@ -111,7 +116,7 @@ export interface DatabaseJobs {
    * Resolves when neither the database file nor SQLite's WAL holds bytes of rows that were deleted or replaced before
    * this call. Waits while an image is open.
    */
-  eraseUnusedSpace(progress: ReportProgress): Promise<void>;
+  eraseUnusedSpace(progress: ReportProgress, mayPace?: MayPace): Promise<void>;
   /** The caller must close the reader. */
   openRowReader(): RowReader;
   /**

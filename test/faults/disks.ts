@@ -153,14 +153,17 @@ export function wipe(dir: string): void {
   rmSync(join(dir, ".wiped"));
 }
 
-/** An ext4 file system in an image file, which can be frozen. Needs root. */
+/** An ext4 file system in an image file, which can be frozen or lose its power. Needs root. */
 export class FreezableDisk implements AsyncDisposable {
   #freezer: Bun.Subprocess<"pipe", "pipe"> | undefined;
 
-  constructor(readonly path: string) {
+  constructor(
+    readonly path: string,
+    mebibytes = 32,
+  ) {
     mkdirSync(path, { recursive: true });
     writeFileSync(`${path}.image`, "");
-    truncateSync(`${path}.image`, 32 * 1024 ** 2);
+    truncateSync(`${path}.image`, mebibytes * 1024 ** 2);
     runToEnd([ensureDebianProgram("mkfs.ext4"), "-q", `${path}.image`]);
     this.mount();
     runToEnd([...asRoot(), "chmod", "777", path]);
@@ -172,6 +175,16 @@ export class FreezableDisk implements AsyncDisposable {
 
   unmount(): void {
     runToEnd([...asRoot(), "umount", "--lazy", this.path]);
+  }
+
+  /** Discards all that was not yet written to the device, and mounts it again. No file may be open. */
+  cutPower(): void {
+    // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH
+    const script =
+      'open(my $folder, "<", $ARGV[0]) or die $!; ioctl($folder, 0x8004587d, my $flags = pack("L", 2)) or die $!';
+    runToEnd([...asRoot(), "perl", "-e", script, this.path]);
+    runToEnd([...asRoot(), "umount", this.path]);
+    this.mount();
   }
 
   /** Blocks all writes. The shell thaws the file system when its input closes, so also if this process is killed. */

@@ -201,6 +201,7 @@ export class SimulatedDatabases {
       },
       isBroken: false,
       walBytes: 0,
+      pacedMs: 0,
       checkpoint: async () => {
         const entry = this.#entries.get(path);
         if (closedBecause !== undefined || entry === undefined) return coveredIndex;

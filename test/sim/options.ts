@@ -152,6 +152,11 @@ export interface Overrides {
   readonly only?: readonly FaultFamily[];
 }
 
+/** Some seeds have the default, with which a light load is committed only once a second. */
+function commitIntervalMsOf(seed: number, drawnMs: number): number {
+  return seed % 8 === 6 ? 1_000 : drawnMs;
+}
+
 export function drawOptions(seed: number, seconds: number, overrides: Overrides = {}): SimulationOptions {
   const options = drawPlainOptions(seed, seconds, overrides);
   if (!runsStandby(seed)) return options;
@@ -258,7 +263,7 @@ function drawPlainOptions(seed: number, seconds: number, overrides: Overrides): 
     ),
     catchupEntries: pick([0, 5, 50, 500]),
     compactionBatchRows: pick([10, 100, 1_000]),
-    applyCommitIntervalMs: pick([5, 20, 100, 200]),
+    applyCommitIntervalMs: commitIntervalMsOf(seed, pick([5, 20, 100, 200])),
     watchProgressIntervalMs: pick([500, 2_000, 600_000]),
     leaseCheckpoints: rng.below(3) === 0,
     faults,

@@ -38,7 +38,8 @@ const wordsBySubject = {
   setup: "setup terminal/apply file-recipients ended-access",
   standby: "standby",
   status: "status health metrics doctor diagnosis conditions monitoring label past-events slow-requests",
-  storage: "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/kill live-copy",
+  storage:
+    "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/paced faults/kill live-copy",
   tls: "tls cert x509 secure secret-ca",
   tools: "test/tools/ test/suites test/tidy test/rules",
   tracing: "tracing base/trace",

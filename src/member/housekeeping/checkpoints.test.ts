@@ -14,6 +14,7 @@ function stage(isFlooded = false, refusals = 0) {
     options: { checkpointEntries: 10_000 },
     clock,
     jobs: () => ({
+      pacedMs: 0,
       async checkpoint() {
         if (seen.checkpoints++ < refusals) throw new DatabaseFullError("no space");
         return state.journal.flushedIndex;
@@ -33,7 +34,7 @@ function stage(isFlooded = false, refusals = 0) {
     checkpoints.committed();
     return checkpoints.running;
   };
-  return { clock, seen, checkpoints, commit };
+  return { clock, state, seen, checkpoints, commit };
 }
 
 test("checkpoints are small, and only a few of them truncate the log", async () => {
@@ -105,4 +106,31 @@ test("a checkpoint that does not finish is reported", async () => {
   expect([reasonAfter(59_000), reasonAfter(61_000)]).toEqual([undefined, expect.stringContaining("running")]);
   await running;
   expect(reasonAfter(61_000)).toBeUndefined();
+});
+
+test("checkpoints are paced only while clients write, and nothing needs them sooner", async () => {
+  const { clock, state, checkpoints, commit } = stage();
+  expect(checkpoints.mayPace()).toBe(false);
+  await commit(1);
+  expect(checkpoints.mayPace()).toBe(true);
+  checkpoints.hurry();
+  expect(checkpoints.mayPace()).toBe(false);
+  clock.run(500);
+  expect(checkpoints.mayPace()).toBe(true);
+  state.journal.commitRefused = true;
+  expect(checkpoints.mayPace()).toBe(false);
+  state.journal.commitRefused = false;
+  clock.run(1_500);
+  expect(checkpoints.mayPace()).toBe(false);
+});
+
+test("pacing yields to a heavy load, and resumes a while after checkpoints have caught up", async () => {
+  const { clock, checkpoints, commit } = stage();
+  await commit(4);
+  expect(checkpoints.mayPace()).toBe(false);
+  await commit(4);
+  expect(checkpoints.mayPace()).toBe(false);
+  clock.run(2_000);
+  await commit(1);
+  expect(checkpoints.mayPace()).toBe(true);
 });

@@ -10,7 +10,7 @@ import { diskIsFull } from "./pause";
 interface CheckpointsParts extends Uses<"clock" | "fatal"> {
   readonly state: { readonly journal: Pick<JournalReader, "flushedIndex" | "commitRefused"> };
   readonly options: Pick<MemberOptions, "bounds" | "checkpointEntries" | "observer">;
-  readonly jobs: () => Pick<DatabaseJobs, "checkpoint">;
+  readonly jobs: () => Pick<DatabaseJobs, "checkpoint" | "pacedMs">;
   readonly isDiskTight: () => boolean;
   readonly scheduler: { readonly isFlooded: boolean };
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
@@ -35,6 +35,14 @@ const smallCheckpointLoggedBytes = 1024 ** 2;
 const smallCheckpointPauseMs = 500;
 /** A checkpoint is also made when compaction or defragmentation has rewritten about this many bytes. */
 const checkpointRewrittenBytes = 2 * 1024 ** 2;
+/** Checkpoints are paced for the sake of clients' writes, so only until this long after the last one. */
+const quietMs = 1_500;
+/** Pacing has fallen behind when this many logged bytes wait for a checkpoint. */
+const pacedLoggedBytesMax = 4 * 1024 ** 2;
+/** After a heavy load, pacing resumes only after this time. Otherwise it would enlarge the checkpoints in each lull. */
+const heavyLoadMemoryMs = 2_000;
+/** How long a call of {@link Checkpoints.hurry} lasts. */
+const hurryMs = 250;
 /**
  * The Raft log is truncated each time it has grown by this many bytes. If it were truncated after every checkpoint, a
  * follower would need a snapshot after even a brief absence.
@@ -55,6 +63,11 @@ export class Checkpoints {
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
   #checkpointedAtMs: number;
+  /** The value of `#checkpointedAtBytes` for the last checkpoint that has ended. */
+  #coveredBytes = 0;
+  #lastWrite = { loggedBytes: 0, seenAtMs: -Infinity };
+  #heavyLoadAtMs = -Infinity;
+  #hurriesUntilMs = -Infinity;
   #truncatedAtBytes = 0;
   #truncatedAtMs: number;
   #coveredIndexAtTruncation: LogIndex = 0;
@@ -81,6 +94,21 @@ export class Checkpoints {
     this.#rewrittenBytes += bytes;
   }
 
+  /** Suspends the pacing. Call this repeatedly while a job that rewrites pages cannot wait for it. */
+  hurry(): void {
+    this.#hurriesUntilMs = this.parts.clock.monotonicMs() + hurryMs;
+  }
+
+  /** Whether checkpoints may write at a limited rate now, so that the syncs of the Raft log need not wait for them. */
+  mayPace(): boolean {
+    const { clock, state, isDiskTight } = this.parts;
+    const nowMs = clock.monotonicMs();
+    const hasWrites = nowMs - this.#lastWrite.seenAtMs < quietMs;
+    const isBehind = nowMs - this.#heavyLoadAtMs < heavyLoadMemoryMs;
+    const needsSpace = state.journal.commitRefused || isDiskTight();
+    return hasWrites && !isBehind && !needsSpace && nowMs >= this.#hurriesUntilMs;
+  }
+
   /** Requests a truncation of the log at the next tick. */
   requestTruncation(): void {
     this.#isTruncationDue = true;
@@ -91,6 +119,7 @@ export class Checkpoints {
     const loggedBytes = this.parts.loggedBytes();
     this.#isTruncationDue ||= loggedBytes - this.#truncatedAtBytes >= truncateBytes;
     const { scheduler, clock } = this.parts;
+    this.#noticeLoad(loggedBytes);
     const isSmall =
       scheduler.isFlooded || clock.monotonicMs() - this.#checkpointedAtMs >= smallCheckpointPauseMs;
     const dueBytes = isSmall ? smallCheckpointLoggedBytes : checkpointLoggedBytes;
@@ -100,6 +129,14 @@ export class Checkpoints {
     // On a tight disk, truncate at every checkpoint. Waiting for another `truncateBytes` could fill the disk.
     this.#isTruncationDue ||= this.parts.isDiskTight();
     this.#start();
+  }
+
+  #noticeLoad(loggedBytes: number): void {
+    const { scheduler, clock } = this.parts;
+    const nowMs = clock.monotonicMs();
+    if (loggedBytes > this.#lastWrite.loggedBytes) this.#lastWrite = { loggedBytes, seenAtMs: nowMs };
+    if (scheduler.isFlooded || loggedBytes - this.#coveredBytes >= pacedLoggedBytesMax)
+      this.#heavyLoadAtMs = nowMs;
   }
 
   /** Call this once a second. */
@@ -132,9 +169,11 @@ export class Checkpoints {
     this.#checkpointedAtBytes = loggedBytes();
     if (truncates) this.#truncatedAtBytes = this.#checkpointedAtBytes;
     try {
-      const coveredIndex = await jobs().checkpoint();
-      options.observer?.checkpointEnded(clock.monotonicMs() - startedAtMs);
+      const pacedMsBefore = jobs().pacedMs;
+      const coveredIndex = await jobs().checkpoint(() => this.mayPace());
+      options.observer?.checkpointEnded(clock.monotonicMs() - startedAtMs, jobs().pacedMs - pacedMsBefore);
       this.#wasRefused = false;
+      this.#coveredBytes = this.#checkpointedAtBytes;
       if (!truncates) return;
       this.#coveredIndexAtTruncation = coveredIndex;
       await truncateLog(coveredIndex);

@@ -20,9 +20,21 @@ interface CommitsParts extends Uses<"state" | "clock"> {
 const holdPollMs = 1;
 /** How long background writes pause when the disk is too full to commit the database. */
 const noSpacePauseMs = 1_000;
+/** The time between two calls of {@link Commits.tick}. */
+const tickMs = 1_000;
+/**
+ * Each commit writes several pages, however little has changed. So if the interval allows it, applied entries wait for
+ * the next tick. A check after `checkMs` commits them earlier if they amount to `worthwhileBytes`.
+ */
+const checkMs = 100;
+const worthwhileBytes = 128 * 1024;
 
 export class Commits {
   #cancelCommit: CancelTimer | undefined;
+  /** Whether the scheduled commit is made however little has been written. */
+  #isRequired = false;
+  /** The journal's number of commits after the last one made here. It also commits by itself, after 1 MiB. */
+  #knownCommits = 0;
   #isPolling = false;
 
   constructor(private readonly parts: CommitsParts) {}
@@ -41,18 +53,32 @@ export class Commits {
     return true;
   }
 
-  /** Call this after a write to the database. Schedules the commit of the open transaction. */
+  /** Call this after a background job has written to the database. Schedules the commit of the open transaction. */
   schedule(): void {
+    this.#isRequired = true;
+    this.applied();
+  }
+
+  /** Call this after entries were applied. */
+  applied(): void {
     if (this.#cancelCommit !== undefined) return;
     const { clock, options, run } = this.parts;
-    this.#cancelCommit = clock.after(options.applyCommitIntervalMs, () => {
+    const mayWaitForTick = options.applyCommitIntervalMs >= tickMs;
+    this.#cancelCommit = clock.after(mayWaitForTick ? checkMs : options.applyCommitIntervalMs, () => {
       // Defer the database commit, because it blocks. If a turn of the consensus loop is already scheduled, that turn
       // runs first and starts syncing the Raft log. The log sync and the commit then run in parallel.
       clock.defer(() => {
         this.#cancelCommit = undefined;
-        run(() => this.#commit());
+        if (!mayWaitForTick || this.#isDue) run(() => this.#commit());
       });
     });
+  }
+
+  get #isDue(): boolean {
+    const { unflushedBytes, commits, commitRefused } = this.parts.state.journal;
+    return (
+      this.#isRequired || commitRefused || unflushedBytes >= worthwhileBytes || commits !== this.#knownCommits
+    );
   }
 
   /** Commits as soon as the pending I/O is handled. */
@@ -88,6 +114,8 @@ export class Commits {
   #commit(): void {
     if (this.#isBusy) return this.schedule();
     this.parts.state.flush();
+    this.#isRequired = false;
+    this.#knownCommits = this.parts.state.journal.commits;
     this.parts.committed();
   }
 

@@ -7,9 +7,14 @@ import { Waiters, type WorkContext } from "./waiters";
 import type { WritePace } from "./write-pace";
 
 interface CompactionParts extends Uses<"state" | "clock" | "report"> {
-  readonly options: Pick<MemberOptions, "compactionBatchRows" | "compactionPauseMs" | "observer">;
+  readonly options: Pick<
+    MemberOptions,
+    "compactionBatchRows" | "compactionPauseMs" | "quotaBytes" | "observer"
+  >;
   readonly pace: Pick<WritePace, "reset" | "schedule">;
   readonly isSpaceShort: () => boolean;
+  /** The size of the database that counts against the quota. */
+  readonly usedBytes: () => number;
   readonly finished: () => void;
 }
 
@@ -21,6 +26,9 @@ const stepRowsMax = 100;
 /** A compaction that is behind removes this many rows for each row written, in steps of up to `catchUpRowsMax`. */
 const catchUpFactor = 2;
 const catchUpRowsMax = 1_000;
+/** A compaction waits for paced checkpoints only until the database has grown by this much, or to this share of its quota. */
+const pacedGrowthBytesMax = 4 * 1024 ** 2;
+const pacedQuotaShareMax = 0.8;
 /** How long compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
 
@@ -35,6 +43,7 @@ export class Compaction {
   #removedRows = 0;
   /** The compacted revision when this run started. The run is "behind" once a later compaction has been applied. */
   #startRevision: Revision = 0;
+  #startBytes = 0;
   #nextSequence = 0;
   /** The number of rows that a compaction that is behind still has to remove in order to outpace the writes. */
   #owedRows = 0;
@@ -54,7 +63,8 @@ export class Compaction {
     this.#startedAtMs = this.parts.clock.monotonicMs();
     this.#removedRows = 0;
     this.#startRevision = this.parts.state.compactedRevision;
-    this.parts.pace.reset();
+    this.#startBytes = this.parts.usedBytes();
+    this.parts.pace.reset(() => this.#isInHurry);
     this.#stepAfter(0);
   }
 
@@ -77,6 +87,15 @@ export class Compaction {
 
   get #isBehind(): boolean {
     return this.parts.state.compactedRevision > this.#startRevision;
+  }
+
+  /** Paced checkpoints must not keep a caller waiting, or cost space that a prompt compaction would have freed. */
+  get #isInHurry(): boolean {
+    const { quotaBytes } = this.parts.options;
+    const usedBytes = this.parts.usedBytes();
+    const hasGrown = usedBytes > this.#startBytes + pacedGrowthBytesMax;
+    const isNearQuota = quotaBytes >= 0 && usedBytes >= pacedQuotaShareMax * quotaBytes;
+    return !this.#waiters.isEmpty || this.#isBehind || hasGrown || isNearQuota;
   }
 
   #stepAfter(pauseMs: number): void {

@@ -18,7 +18,7 @@ interface ConversionParts extends Uses<"clock" | "report"> {
   >;
   readonly options: Pick<MemberOptions, "compression" | "quotaBytes" | "bounds">;
   readonly commits: Pick<Commits, "schedule" | "whenWritable">;
-  readonly checkpoints: Pick<Checkpoints, "rewrote">;
+  readonly checkpoints: Pick<Checkpoints, "rewrote" | "running" | "mayPace">;
   readonly space: () => Pick<SpaceGuard, "isShort">;
   /** Called when rewritten rows have left free pages behind. */
   readonly freedPages: () => void;
@@ -121,6 +121,8 @@ export class RowConversion {
     const { state, options, commits, checkpoints, report } = this.parts;
     const target = this.#target;
     if (!state.conversion.isPending(target)) return this.#finish(run);
+    // A paced checkpoint could not catch up with the steps.
+    if (checkpoints.running !== undefined && checkpoints.mayPace()) return this.#stepAfter(pauseMs, run);
     const usedBytes = this.#usedBytes;
     const quotaBytes = options.quotaBytes < 0 ? Infinity : options.quotaBytes;
     const shortage = this.#shortage(run, usedBytes, quotaBytes);

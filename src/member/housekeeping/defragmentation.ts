@@ -60,7 +60,7 @@ export class Defragmentation {
     if (this.#isRunning) return;
     this.#isRunning = true;
     this.#reclaimedBytes = 0;
-    this.parts.pace.reset();
+    this.parts.pace.reset(() => !this.#waiters.isEmpty);
     this.#scheduleStep();
   }
 

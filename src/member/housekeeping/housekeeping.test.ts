@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { World } from "../../../test/sim/world";
 import { CompactionRequestSchema, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -40,4 +40,45 @@ test("a compaction that is slower than the writes catches up once the next one a
     clock.settle(member.write({ case: "compaction", value }));
   }
   expect(rowsMax).toBeLessThan(2_000);
+});
+
+describe("during a compaction, checkpoints are", () => {
+  /** Starts a slow compaction in a database of about 2 MB. */
+  function compacting(options: { quotaBytes?: number } = {}) {
+    const world = new World();
+    const member = world.start({ compactionBatchRows: 1, compression: false, ...options });
+    const put = (count: number, bytes: number) => {
+      const value = create(PutRequestSchema, { key: Buffer.from("a"), value: new Uint8Array(bytes) });
+      world.clock.settle(
+        Promise.all(Array.from({ length: count }, () => member.write({ case: "put", value }))),
+      );
+      world.clock.run(400);
+    };
+    put(1_000, 1_900);
+    const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
+    world.clock.settle(member.write({ case: "compaction", value }));
+    put(1, 1);
+    const { checkpoints, compaction } = member.storage.housekeeping;
+    return { put, compaction, isPaced: () => checkpoints.mayPace() };
+  }
+
+  test("paced, until a caller waits for it", () => {
+    const { put, compaction, isPaced } = compacting();
+    expect(isPaced()).toBe(true);
+    void compaction.finished();
+    put(1, 1);
+    expect(isPaced()).toBe(false);
+  });
+
+  test("not paced after a few large values have enlarged the database", () => {
+    const { put, isPaced } = compacting();
+    put(1, 1_000_000);
+    expect(isPaced()).toBe(true);
+    for (let done = 0; done < 5; done++) put(1, 1_000_000);
+    expect(isPaced()).toBe(false);
+  });
+
+  test("not paced near the quota", () => {
+    expect(compacting({ quotaBytes: 2_400_000 }).isPaced()).toBe(false);
+  });
 });

@@ -42,7 +42,7 @@ import { WritePace } from "./write-pace";
 interface HousekeepingHost extends CompactingMember {
   readonly state: StateMachine;
   readonly options: MemberOptions;
-  readonly space: Pick<SpaceGuard, "isShort" | "hasSpareBytes" | "disks" | "measureDatabase">;
+  readonly space: Pick<SpaceGuard, "isShort" | "hasSpareBytes" | "disks" | "usedBytes" | "measureDatabase">;
 }
 
 interface HousekeepingParts extends Uses<"ports" | "report" | "fatal"> {
@@ -130,7 +130,11 @@ export class Housekeeping {
       space: () => member.space,
       defragmentation: this.defragmentation,
     });
-    this.compaction = new Compaction({ ...paced(), finished: () => this.#freePages.check() });
+    this.compaction = new Compaction({
+      ...paced(),
+      usedBytes: () => member.space.usedBytes,
+      finished: () => this.#freePages.check(),
+    });
     this.compressionBudget = new CompressionBudget({
       ...shared,
       compressor: parts.compressor,
@@ -182,7 +186,7 @@ export class Housekeeping {
 
   /** Called when entries were applied. */
   applied(): void {
-    this.#commits.schedule();
+    this.#commits.applied();
   }
 
   /**
@@ -217,7 +221,7 @@ export class Housekeeping {
 
   /** See {@link DatabaseJobs.eraseUnusedSpace}. */
   eraseUnusedSpace(progress: ReportProgress): Promise<void> {
-    return this.#committing((jobs) => jobs.eraseUnusedSpace(progress));
+    return this.#committing((jobs) => jobs.eraseUnusedSpace(progress, () => this.checkpoints.mayPace()));
   }
 
   /**

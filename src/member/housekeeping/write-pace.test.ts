@@ -5,8 +5,14 @@ import { WritePace } from "./write-pace";
 function stage() {
   const clock = new VirtualClock();
   const state = { journal: { unflushedBytes: 0 } };
-  const checkpoints = { running: undefined as Promise<void> | undefined, rewrote() {} };
-  const seen = { steps: 0, delayMs: 2, isUrgent: false, committedBytesMax: 0 };
+  const checkpoints = {
+    running: undefined as Promise<void> | undefined,
+    isPaced: false,
+    rewrote() {},
+    mayPace: () => checkpoints.isPaced,
+    hurry: () => void (checkpoints.isPaced = false),
+  };
+  const seen = { steps: 0, delayMs: 2, isUrgent: false, isInHurry: false, committedBytesMax: 0 };
   const delay = { isWriting: false, sampleMs: () => seen.delayMs, reset() {} };
   const pace = new WritePace({
     state,
@@ -27,7 +33,7 @@ function stage() {
     state.journal.unflushedBytes += 100_000;
     pace.schedule(1, seen.isUrgent, step);
   };
-  pace.reset();
+  pace.reset(() => seen.isInHurry);
   step();
   /** The number of steps in a second, after one second to adapt. */
   const rate = (): number => {
@@ -61,6 +67,15 @@ test("a job waits a limited time for checkpoints, and an urgent job never waits"
   expect(rate()).toBeWithin(15, 25);
   Object.assign(seen, { isUrgent: true, delayMs: 500 });
   expect(rate()).toBe(1_000);
+});
+
+test("a job waits for the end of a paced checkpoint, or ends the pacing if it is in a hurry", () => {
+  const { seen, checkpoints, rate } = stage();
+  Object.assign(checkpoints, { running: new Promise(() => {}), isPaced: true });
+  expect(rate()).toBe(0);
+  seen.isInHurry = true;
+  expect(rate()).toBeWithin(15, 25);
+  expect(checkpoints.isPaced).toBe(false);
 });
 
 test("a job waits for writes in progress, but only briefly", () => {

@@ -12,7 +12,7 @@ import type { Uses } from "../parts";
 interface WritePaceParts extends Uses<"clock"> {
   readonly state: { readonly journal: Pick<JournalReader, "unflushedBytes"> };
   readonly commits: Pick<Commits, "schedule" | "commitSoon" | "whenWritable">;
-  readonly checkpoints: Pick<Checkpoints, "rewrote" | "running">;
+  readonly checkpoints: Pick<Checkpoints, "rewrote" | "running" | "mayPace" | "hurry">;
   readonly delay: Pick<WriteDelay, "sampleMs" | "isWriting" | "reset">;
 }
 
@@ -24,8 +24,10 @@ const pollMs = 1;
  * could otherwise delay each of them.
  */
 const writeWaitMsMax = 3;
-/** A step waits at most this long for a running checkpoint, because under load checkpoints can run back to back. */
+/** A step waits at most this long for an unpaced checkpoint, because under load those can run back to back. */
 const checkpointWaitMsMax = 50;
+/** A step waits for the end of a paced checkpoint, which could otherwise not catch up. It checks this often. */
+const pacedPollMs = 10;
 /** The extra pause changes once per period. */
 const periodMs = 100;
 /** A period counts as congested if its longest write delay exceeds `#baseDelayMs` by more than this. */
@@ -41,11 +43,13 @@ export class WritePace {
    * network alone.
    */
   #baseDelayMs = Infinity;
+  #isInHurry = (): boolean => false;
 
   constructor(private readonly parts: WritePaceParts) {}
 
-  /** Call this when a job starts. */
-  reset(): void {
+  /** Call this when a job starts. While `isInHurry` returns true, checkpoints are not paced. */
+  reset(isInHurry: () => boolean): void {
+    this.#isInHurry = isInHurry;
     this.#extraPauseMs = 0;
     this.#baseDelayMs = Infinity;
     this.#period = { endsAtMs: this.parts.clock.monotonicMs() + periodMs, delayMs: 0 };
@@ -54,10 +58,13 @@ export class WritePace {
 
   /** Runs `step` after at least `pauseMs`, and has its writes committed. An urgent step does not yield to clients. */
   schedule(pauseMs: number, isUrgent: boolean, step: () => void): void {
-    const { clock, commits } = this.parts;
+    const { clock, commits, checkpoints } = this.parts;
     const dueAtMs = clock.monotonicMs() + pauseMs;
     const attempt = (): void => {
       this.#adapt();
+      if (isUrgent || this.#isInHurry()) checkpoints.hurry();
+      if (checkpoints.running !== undefined && checkpoints.mayPace())
+        return commits.whenWritable(pacedPollMs, pollMs, attempt);
       const waitMs = isUrgent ? 0 : this.#waitMs;
       if (waitMs === 0 || clock.monotonicMs() >= dueAtMs + waitMs) this.#run(step);
       else commits.whenWritable(pollMs, pollMs, attempt);

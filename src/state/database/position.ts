@@ -55,7 +55,8 @@ export interface RowScan {
   removing(sequence: number): void;
 }
 
-type Progress = "unflushedBytes" | "flushedIndex" | "flushable" | "commitRefused" | "isRedoingWrites";
+type Progress =
+  "unflushedBytes" | "commits" | "flushedIndex" | "flushable" | "commitRefused" | "isRedoingWrites";
 export type JournalReader = Readonly<Pick<Journal, Progress | "sealer">>;
 
 /**
@@ -129,6 +130,11 @@ export class Journal {
   /** Raises the database's format number in the next commit. A lower number changes nothing. */
   raiseFormat(format: number): void {
     this.#format = Math.max(this.#format, format);
+  }
+
+  /** Makes the next commit write the format number again, and so the database's first page. */
+  rewriteFormat(): void {
+    this.#committedFormat = -1;
   }
 
   /** Returns false for a new database. */

@@ -8,6 +8,7 @@ import type { DatabaseFacts } from "../ports";
 import { systemDisk } from "../disk";
 import { isDiskFull } from "../disk-full";
 import { connect } from "../connection";
+import { extentsOfPages, extentsOfRange, pacedMsOf, Writeback } from "../writeback";
 import { answerJobs, NoSpaceError } from "./job-thread";
 import { eraseUnused } from "./unused-space";
 
@@ -25,6 +26,17 @@ export type CheckpointJob =
       /** Disk space that this checkpoint may use for `saveOldPages`, in addition to the pages already saved. */
       readonly oldPageBytesMax: number;
     }
+  /**
+   * Starts a read transaction, so that the next checkpoint copies no later commit. That checkpoint or "unpin" ends it.
+   * Returns how many milliseconds it takes to write its pages at a limited rate.
+   */
+  | { readonly kind: "pin" }
+  | { readonly kind: "unpin" }
+  /**
+   * Writes some pages to the disk at a limited rate, and returns true when none is left. For "wal", these are the
+   * pinned commits. For "database", they are the pages that a checkpoint of those commits, or an "erase", has changed.
+   */
+  | { readonly kind: "write-back"; readonly file: "wal" | "database" }
   /** Creates an image, a copy-on-write view of the database file. Must directly follow a complete checkpoint. */
   | { readonly kind: "hold"; readonly id: number; readonly after: CheckpointOutcome }
   | { readonly kind: "release"; readonly id: number }
@@ -92,6 +104,9 @@ interface WalScan {
 const pageBytes = 4096;
 const walHeaderBytes = 32;
 const frameHeaderBytes = 24;
+const frameBytes = frameHeaderBytes + pageBytes;
+/** A "write-back" job returns after this time, so that the caller can decide whether to continue. */
+const writebackJobMs = 40;
 
 let path = "";
 let database: Database | undefined;
@@ -100,17 +115,20 @@ let wal = -1;
 let source = -1;
 const images = new Map<number, Image>();
 let erasure: Erasure | undefined;
-/**
- * A second connection, which is open during an erasure and while there are images. Its read transaction limits what a
- * checkpoint copies.
- */
+/** A second connection. Its read transaction limits what a checkpoint copies. */
 let reader: Database | undefined;
+/** How far checkpoints have copied SQLite's WAL. */
+let copied: WalScan = { salt: "", frames: 0 };
+const writebacks: { wal?: Writeback; database?: Writeback } = {};
 
 function open(): number {
   const opened = connect(path, "write");
   try {
     opened.run("PRAGMA wal_autocheckpoint = 0");
     opened.run("PRAGMA synchronous = FULL");
+    // SQLite opens a connection's WAL file at its first read.
+    reader = connect(path, "write");
+    reader.run("PRAGMA busy_timeout = 5000; PRAGMA user_version");
     wal = openSync(`${path}-wal`, "r");
     // `source` is opened last, so that the `catch` below never has to close it. Closing any descriptor of the database
     // file would drop SQLite's locks.
@@ -120,6 +138,8 @@ function open(): number {
   } catch (error) {
     if (wal >= 0) closeSync(wal);
     wal = -1;
+    reader?.close(true);
+    reader = undefined;
     opened.close(true);
     throw error;
   }
@@ -137,13 +157,11 @@ function checkpoint({
     // This checkpoint must not copy commits made after `saveOldPages`: they would overwrite pages that were not saved.
     // An open read transaction prevents that, because SQLite does not checkpoint commits newer than an active reader.
     // In the other modes writes are paused, so no read transaction is needed.
-    if (reader !== undefined && mode === "PASSIVE") {
-      reader.run("BEGIN");
-      reader.query("SELECT id FROM position").values();
-    }
+    if (mode === "PASSIVE" && (images.size > 0 || erasure !== undefined)) beginRead();
     for (const image of images.values()) saveOldPages(image, oldPageBytesMax / images.size);
     if (erasure !== undefined) noteChangedPages(erasure);
     const row = database.query<unknown, []>(`PRAGMA wal_checkpoint(${mode})`).values()[0] as number[];
+    if (row[2]! >= 0) copied = { salt, frames: row[2]! };
     return { busy: row[0] !== 0, logPages: row[1]!, checkpointedPages: row[2]!, salt };
   } catch (error) {
     const { code = "" } = error as { code?: string };
@@ -156,8 +174,39 @@ function checkpoint({
       throw new NoSpaceError(String(error));
     throw error;
   } finally {
-    if (reader?.inTransaction === true) reader.run("COMMIT");
+    endRead();
   }
+}
+
+function beginRead(): void {
+  if (!reader!.inTransaction) reader!.run("BEGIN");
+  reader!.query("SELECT id FROM position").values();
+}
+
+function endRead(): void {
+  if (reader?.inTransaction === true) reader.run("COMMIT");
+}
+
+function pin(): number {
+  beginRead();
+  const scan = { ...copied };
+  const pages = new Set<number>();
+  changedPages(scan, (page) => pages.add(page));
+  const firstFrame = scan.salt === copied.salt ? copied.frames : 0;
+  const ofWal = extentsOfRange(
+    walHeaderBytes + firstFrame * frameBytes,
+    (scan.frames - firstFrame) * frameBytes,
+  );
+  const ofDatabase = extentsOfPages(pages, pageBytes);
+  writebacks.wal = new Writeback({ descriptor: wal, path: `${path}-wal` }, ofWal);
+  writebacks.database = new Writeback({ descriptor: source, path }, ofDatabase);
+  return pacedMsOf(ofWal) + pacedMsOf(ofDatabase);
+}
+
+function writeBack(writeback: Writeback): boolean {
+  const endMs = performance.now() + writebackJobMs;
+  while (!writeback.isDone && performance.now() < endMs) Bun.sleepSync(writeback.writeBatch());
+  return writeback.isDone;
 }
 
 const scratchPath = (): string => `${path}.scratch`;
@@ -174,12 +223,6 @@ function hold({ id, after }: CheckpointJob & { kind: "hold" }): HeldFile {
   const facts = { bytes: fstatSync(source).size, ...factsOf() };
   const places = new Int32Array(new SharedArrayBuffer(4 * (1 + facts.bytes / pageBytes)));
   const aside = openScratch();
-  try {
-    reader ??= connect(path, "write");
-  } catch (error) {
-    closeSync(aside);
-    throw error;
-  }
   const held = { facts, source, aside, places };
   // WAL frames that are already checkpointed cannot change the image, so scanning starts after them. A new salt means
   // that the WAL was restarted, and must be scanned from its first frame.
@@ -206,17 +249,9 @@ function release(id: number): void {
   if (image === undefined) return;
   images.delete(id);
   closeSync(image.aside);
-  closeIdleReader();
-}
-
-function closeIdleReader(): void {
-  if (images.size > 0 || erasure !== undefined) return;
-  reader?.close(true);
-  reader = undefined;
 }
 
 function beginErasure(): void {
-  reader ??= connect(path, "write");
   erasure = { nextPage: 1, changed: new Set(), salt: "", frames: 0 };
 }
 
@@ -244,8 +279,13 @@ function erase(state: Erasure, pagesMax: number): ErasureProgress {
   }
   const read = (offset: number, target: Uint8Array) =>
     void readSync(source, target, 0, target.length, offset);
-  const write = (offset: number, part: Uint8Array) => writeAll(source, part, offset);
+  const written = new Set<number>();
+  const write = (offset: number, part: Uint8Array) => {
+    writeAll(source, part, offset);
+    written.add(1 + Math.floor(offset / pageBytes));
+  };
   for (const page of eraseUnused({ bytes, read, write }, numbers)) state.changed.add(page);
+  writebacks.database = new Writeback({ descriptor: source, path }, extentsOfPages(written, pageBytes));
   return { leftPages: Math.max(0, totalPages + 1 - state.nextPage) + state.changed.size, totalPages };
 }
 
@@ -299,7 +339,7 @@ function changedPages(scan: WalScan, changed: (page: number) => void): number {
   if (salt !== scan.salt) [scan.salt, scan.frames] = [salt, 0];
   let fewest = Number.POSITIVE_INFINITY;
   for (let frame = scan.frames; ; frame++) {
-    const at = walHeaderBytes + frame * (frameHeaderBytes + pageBytes);
+    const at = walHeaderBytes + frame * frameBytes;
     const read = readSync(wal, header, 0, frameHeaderBytes, at);
     // A short read or a different salt marks the end of the WAL. Frames with an old salt predate the last WAL restart.
     if (read < frameHeaderBytes || header.toString("hex", 8, 16) !== salt) return fewest;
@@ -327,6 +367,12 @@ function perform(job: CheckpointJob): unknown {
       return open();
     case "checkpoint":
       return checkpoint(job);
+    case "pin":
+      return pin();
+    case "unpin":
+      return endRead();
+    case "write-back":
+      return writeBack(writebacks[job.file]!);
     case "hold":
       return hold(job);
     case "release":
@@ -339,7 +385,7 @@ function perform(job: CheckpointJob): unknown {
       return fdatasyncSync(source);
     case "end-erasure":
       erasure = undefined;
-      return closeIdleReader();
+      return;
     case "close":
       return close();
   }

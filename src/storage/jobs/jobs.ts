@@ -9,7 +9,7 @@ import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import { diskReserveBytes } from "../../base/limits";
-import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../ports";
+import type { DatabaseImage, DatabaseJobs, GraftOutcome, MayPace, RowReader, SnapshotFile } from "../ports";
 import type { ReportProgress } from "../../base/ports";
 import { keysOf } from "../../state/database/sealer";
 import type { RestoreEntry } from "../../state/restore/graft";
@@ -36,6 +36,12 @@ const completeTimeoutMs = 10_000;
 /** An erasure syncs after this many pages. A larger sync would delay the syncs of the Raft log. */
 const erasedPagesMax = 1_024;
 const erasePauseMs = 10;
+/** A checkpoint is not paced if that would take less time than this, because so few writes hardly delay the log. */
+const burstMsMax = 40;
+/** Pacing ends after this time, because SQLite's WAL grows meanwhile. */
+const pacingMsMax = 3_000;
+
+const unpaced: MayPace = () => false;
 
 /**
  * Starts the checkpoint Worker for the database of `state`, whose file is at `path`. While a copy-on-write image is
@@ -52,6 +58,7 @@ export function startDatabaseJobs(
 type TaskWorker = Pick<JobThread<unknown>, "close">;
 
 class WorkerJobs implements DatabaseJobs {
+  pacedMs = 0;
   readonly #worker: JobThread<CheckpointJob>;
   /** Resolves when the Worker has opened its files. Opening is tried again after a failure. */
   #opened: Promise<void> | undefined;
@@ -67,6 +74,8 @@ class WorkerJobs implements DatabaseJobs {
   #broken: unknown = undefined;
   /** The last checkpoint queued. They run one at a time. */
   #last: Promise<unknown> = Promise.resolve();
+  /** The number of queued tasks for which a caller waits. Nothing is paced meanwhile. */
+  #awaitedTasks = 0;
 
   constructor(
     readonly path: string,
@@ -103,15 +112,15 @@ class WorkerJobs implements DatabaseJobs {
     return attempt(() => statSync(`${this.path}-wal`).size) ?? 0;
   }
 
-  checkpoint(): Promise<LogIndex> {
+  checkpoint(mayPace = unpaced): Promise<LogIndex> {
     return this.#queue(() =>
-      this.#closedBecause === undefined ? this.#checkpoint() : Promise.resolve(this.#covered),
+      this.#closedBecause === undefined ? this.#checkpoint(mayPace) : Promise.resolve(this.#covered),
     );
   }
 
   /** Checkpoints and then creates an image, as one queued task, so that no other checkpoint can run in between. */
   holdImage(behindAllowed = false): Promise<DatabaseImage> {
-    return this.#queue(async () => {
+    return this.#queueAwaited(async () => {
       const after = await this.#completePass(behindAllowed);
       const id = ++this.#imageId;
       const held = await this.#worker.run<HeldFile>({ kind: "hold", id, after });
@@ -224,14 +233,59 @@ class WorkerJobs implements DatabaseJobs {
     return outcome;
   }
 
-  async #checkpoint(): Promise<LogIndex> {
+  #queueAwaited<Outcome>(job: () => Promise<Outcome>): Promise<Outcome> {
+    this.#awaitedTasks++;
+    return this.#queue(job).finally(() => this.#awaitedTasks--);
+  }
+
+  /** Adds the reasons for ending the pacing that the caller does not know. */
+  #limited(mayPace: MayPace): MayPace {
+    const endMs = performance.now() + pacingMsMax;
+    return () =>
+      mayPace() && this.#awaitedTasks === 0 && this.#closedBecause === undefined && performance.now() < endMs;
+  }
+
+  /**
+   * Copies most of SQLite's WAL to the database file, and writes it to the disk at a limited rate. The ordinary
+   * checkpoint that follows then has little to sync. Each round copies what was committed during the previous one.
+   */
+  async #copyAhead(mayPace: MayPace): Promise<void> {
+    for (let previousMs = Infinity; mayPace() && !this.state.pending;) {
+      this.state.flush();
+      try {
+        const pacedMs = await this.#runCheckpointJob<number>({ kind: "pin" });
+        const isWorthwhile = pacedMs > burstMsMax && pacedMs < previousMs;
+        if (!isWorthwhile || this.state.pending) return;
+        previousMs = pacedMs;
+        // SQLite syncs the database file only in a checkpoint that copies the whole WAL. This commit is after the pin,
+        // so it is left out. It also keeps SQLite from restarting the WAL until a later checkpoint has made that sync.
+        this.state.flushEvenIfUnchanged();
+        await this.#writeBack("wal", mayPace);
+        await this.#runCheckpoint("PASSIVE");
+      } finally {
+        await this.#worker.run({ kind: "unpin" });
+      }
+      await this.#writeBack("database", mayPace);
+    }
+  }
+
+  async #writeBack(file: "wal" | "database", mayPace: MayPace): Promise<void> {
+    for (let isDone = false; !isDone && mayPace();) {
+      const startedAtMs = performance.now();
+      isDone = await this.#runSync<boolean>({ kind: "write-back", file });
+      this.pacedMs += performance.now() - startedAtMs;
+    }
+  }
+
+  async #checkpoint(mayPace: MayPace): Promise<LogIndex> {
+    await this.#copyAhead(this.#limited(mayPace));
     const { logPages } = await this.#pass();
     // Under load, PASSIVE checkpoints rarely let SQLite reuse its WAL from the start. So when the WAL is large,
     // transactions are paused for a RESTART checkpoint.
     if (logPages * pageBytes <= walBytesMax) return this.#covered;
     // Under load, they also leave the database file unsynced. Without these two steps, the pause would include writing
     // all of the WAL's pages to the disk.
-    await this.#syncFile();
+    await this.#runSync({ kind: "sync" });
     await this.#pass();
     if (!this.state.pending) await this.#whileHolding(() => this.#restart());
     return this.#covered;
@@ -261,7 +315,7 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   async completeCheckpoint(): Promise<void> {
-    await this.#queue(() => this.#committedPass());
+    await this.#queueAwaited(() => this.#committedPass());
   }
 
   /** Like {@link #completePass}, but also ensures that writes made outside any log entry are committed. */
@@ -272,13 +326,14 @@ class WorkerJobs implements DatabaseJobs {
       throw new DatabaseFullError("the last commit is waiting for disk space");
   }
 
-  async eraseUnusedSpace(progress: ReportProgress): Promise<void> {
+  async eraseUnusedSpace(progress: ReportProgress, mayPace = unpaced): Promise<void> {
     await this.#queue(async () => {
+      await this.#copyAhead(this.#limited(mayPace));
       await this.#committedPass();
       await this.#worker.run({ kind: "begin-erasure" });
     });
     try {
-      while (!(await this.#queue(() => this.#eraseStep(progress))))
+      while (!(await this.#queue(() => this.#eraseStep(progress, this.#limited(mayPace)))))
         await Bun.sleep(this.#images.size > 0 ? 100 * erasePauseMs : erasePauseMs);
     } finally {
       if (this.#closedBecause === undefined)
@@ -287,11 +342,13 @@ class WorkerJobs implements DatabaseJobs {
   }
 
   /** Resolves with true when the erasure is complete. */
-  async #eraseStep(progress: ReportProgress): Promise<boolean> {
+  async #eraseStep(progress: ReportProgress, mayPace: MayPace): Promise<boolean> {
     this.#check();
     // The bytes of an image must not change.
-    if (this.#images.size > 0 || !(await this.#pass()).complete) return false;
-    const { leftPages, totalPages } = await this.#erase();
+    if (this.#images.size > 0) return false;
+    await this.#copyAhead(mayPace);
+    if (!(await this.#pass()).complete) return false;
+    const { leftPages, totalPages } = await this.#erase(mayPace);
     progress(Math.max(0, totalPages - leftPages), totalPages);
     if (leftPages > 0 || this.state.pending) return false;
     // Recently written pages also have copies in SQLite's WAL and in the member's page cache. Those copies could write
@@ -304,14 +361,15 @@ class WorkerJobs implements DatabaseJobs {
     });
   }
 
-  async #erase(): Promise<ErasureProgress> {
+  async #erase(mayPace = unpaced): Promise<ErasureProgress> {
     const progress = await this.#worker.run<ErasureProgress>({ kind: "erase", pagesMax: erasedPagesMax });
-    await this.#syncFile();
+    await this.#writeBack("database", mayPace);
+    await this.#runSync({ kind: "sync" });
     return progress;
   }
 
-  async #syncFile(): Promise<void> {
-    await this.#worker.run({ kind: "sync" }).catch((error: unknown) => {
+  #runSync<Outcome>(job: CheckpointJob & { kind: "sync" | "write-back" }): Promise<Outcome> {
+    return this.#worker.run<Outcome>(job).catch((error: unknown) => {
       // Callers retry after a DatabaseFullError. A failed sync must not be retried, so it gets another error type.
       this.#broken = new DatabaseJobError(messageOf(error));
       throw this.#broken;
@@ -331,21 +389,25 @@ class WorkerJobs implements DatabaseJobs {
     return { complete, ...outcome };
   }
 
-  /**
-   * Runs a checkpoint. Once a checkpoint has failed, all later calls throw the same error, because a retried fsync can
-   * report success although data was lost. Only a write that failed for lack of disk space may be retried.
-   */
-  async #runCheckpoint(mode: "PASSIVE" | "RESTART" | "TRUNCATE"): Promise<CheckpointOutcome> {
-    if (this.#broken !== undefined) throw this.#broken;
+  #runCheckpoint(mode: "PASSIVE" | "RESTART" | "TRUNCATE"): Promise<CheckpointOutcome> {
     const oldPageBytesMax = this.#images.size === 0 ? 0 : this.#oldPageBytesMax();
+    return this.#runCheckpointJob({
+      kind: "checkpoint",
+      mode,
+      busyTimeoutMs: restartTimeoutMs,
+      oldPageBytesMax,
+    });
+  }
+
+  /**
+   * Once a checkpoint has failed, all later calls throw the same error, because a retried fsync can report success
+   * although data was lost. Only a write that failed for lack of disk space may be retried.
+   */
+  async #runCheckpointJob<Outcome>(job: CheckpointJob): Promise<Outcome> {
+    if (this.#broken !== undefined) throw this.#broken;
     try {
       await this.#open();
-      return await this.#worker.run({
-        kind: "checkpoint",
-        mode,
-        busyTimeoutMs: restartTimeoutMs,
-        oldPageBytesMax,
-      });
+      return await this.#worker.run<Outcome>(job);
     } catch (error) {
       if (!(error instanceof DatabaseFullError)) this.#broken = error;
       throw error;

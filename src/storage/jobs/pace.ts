@@ -7,18 +7,23 @@
 const restMsMax = 100;
 /** A job works for about this long and then pauses equally long, so that other threads get the CPU soon. */
 const burstMs = 1;
-/** Rates are measured over at least this time, which spans several commits of a member that is written to. */
+/** Rates are measured over at least this time, which spans several commits of a member under a heavy load. */
 const rateWindowMs = 250;
+/** Under a light load, a member commits once a second. So a window without any growth lasts this long. */
+const quietWindowMs = 1_500;
 
 /** Returns a function that tells how fast `count` grew in the last complete window, per second. At first that is 0. */
 export function rateOf(count: () => number, clockMs = () => performance.now()): () => number {
   let last: { readonly count: number; readonly atMs: number } | undefined;
+  let countedAtMs = 0;
   let perSecond = 0;
   return () => {
     const atMs = clockMs();
     last ??= { count: count(), atMs };
-    if (atMs - last.atMs < rateWindowMs) return perSecond;
+    if (atMs - Math.max(last.atMs, countedAtMs) < rateWindowMs) return perSecond;
+    countedAtMs = atMs;
     const now = { count: count(), atMs };
+    if (now.count === last.count && atMs - last.atMs < quietWindowMs) return perSecond;
     perSecond = (1_000 * (now.count - last.count)) / (atMs - last.atMs);
     last = now;
     return perSecond;
