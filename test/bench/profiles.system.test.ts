@@ -20,8 +20,22 @@ const titlesWithout = (results: readonly RowResult[], side: "ours" | "theirs"): 
 
 test("the phases of large-objects run on Keelson and on etcd", async () => {
   const results = await bench("--rows objects");
-  expect(results).toHaveLength(21);
+  expect(results).toHaveLength(22);
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
+});
+
+test("the phases on a cloud disk run on Keelson and on etcd, whose writes count in their cgroups", async () => {
+  const results = await bench("--rows cloud-disk,cloud-disk-3");
+  expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
+  const shares = results.filter(({ row }) => row.key.endsWith(" limited"));
+  expect(shares).toHaveLength(5);
+  for (const { ours, theirs } of shares) expect(Math.min(ours!, theirs!)).toBeGreaterThan(0);
+});
+
+test("a key rotation on a cloud disk, and reads beside a spinning process run", async () => {
+  const results = await bench("--rows cloud-disk-encrypted,busy-reads --only keelson");
+  expect(results).toHaveLength(13);
+  expect(titlesWithout(results, "ours")).toEqual([]);
 });
 
 test("the phases of the large store run", async () => {

@@ -1,5 +1,6 @@
 /** All scenarios of the benchmark, and the profiles that select some of them. */
 import { accessScenarios } from "./access-scenarios";
+import { cloudDiskScenarios } from "./cloud-disk/scenarios";
 import { controlPlaneScenarios } from "./control-plane/profile";
 import { soakScenario } from "./control-plane/soak";
 import { ctlListScenario } from "./ctl-scenarios";
@@ -19,6 +20,7 @@ import { undeleteScenarios } from "./undelete/scenarios";
 
 export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
+  "cloud-disk": cloudDiskScenarios,
   soak: [soakScenario],
   standby: [standbyScenario, standbyCostScenario],
   "small-values": basicScenarios,

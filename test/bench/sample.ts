@@ -56,7 +56,10 @@ export async function sample(scenario: Scenario, subject: Subject, options: Samp
   if (scenario.runsAsService) launch.wrapper = ["setsid", ...launch.wrapper];
   const allFlags = (flags: readonly string[]) => [
     ...flags,
-    ...(subjectFlags ??= subject.flags?.(scratch) ?? []),
+    ...(subjectFlags ??= [
+      ...(executable === undefined ? [] : (scenario.keelsonFlags?.(scratch, executable) ?? [])),
+      ...(subject.flags?.(scratch) ?? []),
+    ]),
     ...(kind === "etcd" || flags.includes("--log-level") ? [] : ["--log-level", "warn"]),
   ];
   const bench: Bench = {

@@ -1,7 +1,9 @@
-/** A fresh member gets objects of 4 KB while other processes occupy all cores. */
+/** A member stores and serves objects of 4 KB while other processes occupy the cores. */
 import { spawn } from "node:child_process";
 import { killAtExit } from "../../tools/children";
-import { objectClient, sampled } from "../large/large-objects";
+import type { Server } from "../../tools/server";
+import { largeQuota, objectClient, sampled } from "../large/large-objects";
+import { deferredCost } from "../large/phases";
 import { lower, type Scenario } from "../scenario";
 
 const values = { valueBytes: 4096 };
@@ -47,4 +49,43 @@ function busy(spinning: number, objects: number, timeGoal?: number, p99Goal?: nu
   };
 }
 
-export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 0.9, 1), busy(32, 2_000)];
+/** The scheduler's brake: for how many times as long as they work heavy requests pause now. */
+async function pauseFactorOf({ url }: Server): Promise<number> {
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  return Number(/^keelson_scheduler_pause_ratio (\S+)/m.exec(metrics)?.[1] ?? 0);
+}
+
+/** Nothing queues up here, so the brake should stay off. */
+const loneReads: Scenario = {
+  name: "busy-reads",
+  pairs: 3,
+  against: "0.7.0",
+  rows: [
+    { key: "list", title: "50,000 objects beside one spinning process: two lists" },
+    { key: "watch", title: "watch catch-up after a third was rewritten" },
+  ].flatMap(({ key, title }) => [
+    lower(key, title, "ms", 0.6),
+    lower(`${key} cpu`, "  the member's CPU time", "ms"),
+    lower(`${key} p99`, "  probe p99", "ms"),
+    lower(`${key} brake`, "  the brake's pause factor at the end", "x"),
+  ]),
+  run: sampled(async ({ bench, meter, signal, record }) => {
+    const client = objectClient(bench, values, 50_000);
+    const server = await bench.start(largeQuota);
+    const measure = async (key: string, read: () => Promise<unknown>) => {
+      await deferredCost([server], signal);
+      using _ = spin(bench.quick ? 0 : 1);
+      const cost = await meter.measure([server], signal, read, "response");
+      record(`${key} brake`, await pauseFactorOf(server));
+      record(key, cost.responseMs);
+      record(`${key} cpu`, cost.cpuMs);
+      record(`${key} p99`, cost.probeP99Ms);
+    };
+    await client.write([server], signal, 0);
+    await measure("list", () => client.list(server, signal));
+    const written = await client.write([server], signal, 1, 3);
+    await measure("watch", () => client.watch(server, signal, written));
+  }),
+};
+
+export const busyMachineScenarios: readonly Scenario[] = [busy(8, 8_000, 0.9, 1), busy(32, 2_000), loneReads];

@@ -14,6 +14,7 @@ import type { Members } from "./members";
 import { WatchLag } from "./watch-lag";
 
 const saturatedInFlight = 128;
+const usualInFlightMax = 4;
 const nodeCount = 1_000;
 const retryPauseMs = 25;
 const attemptsMax = 200;
@@ -52,6 +53,8 @@ export class ControlPlaneLoad implements Disposable {
   latencies = new Latencies();
   /** Number of requests that were retried during a rolling restart. */
   retries = 0;
+  /** While this is false, compactions that are due are left out. */
+  isCompacting = true;
   readonly #rng = new SeededRng(1);
   readonly #pods: Resource;
   readonly #nodeLeases = new Resource("leases", nodeLeases, nodeCount);
@@ -135,6 +138,11 @@ export class ControlPlaneLoad implements Disposable {
     await sleep(durationMs, undefined, { signal }).catch(() => signal.throwIfAborted());
   }
 
+  /** Lets the load run until it has no backlog of writes. */
+  async runUntilCaughtUp(): Promise<void> {
+    while (this.#inFlight > usualInFlightMax) await this.run(5);
+  }
+
   /** Stops writing, and checks that every watcher gets every event. */
   async finish(): Promise<void> {
     this.#isWriting = false;
@@ -168,6 +176,7 @@ export class ControlPlaneLoad implements Disposable {
     for (let revision = await storeRevision(apiServer.connection); ;) {
       await this.run(intervalMs);
       if (!this.#isWriting) return;
+      if (!this.isCompacting) continue;
       revision = await this.#retried(async (isRetry) => {
         // The failed compaction may have been applied, so it is not repeated.
         if (isRetry) return await storeRevision(apiServer.connection);

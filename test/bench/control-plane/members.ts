@@ -1,10 +1,12 @@
-/** Three members with mutual TLS, for clients and between them. */
+/** Members with mutual TLS, for clients and between them. */
 import type { Target } from "../../../src/client/fast-socket";
 import { readClientTls } from "../../../src/client/tls";
+import { Cluster } from "../../../src/proto/gen/etcd/rpc_pb";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { slowSyncs } from "../../faults/disks";
 import type { ClusterMember } from "../../tools/cluster";
 import { freePorts, type Server } from "../../tools/server";
+import { call } from "../large/calls";
 import { type Bench, serversOf } from "../scenario";
 
 export interface Members {
@@ -13,9 +15,14 @@ export interface Members {
   readonly targets: readonly Target[];
   /** Stops a member with SIGTERM, starts it again, and waits until it is healthy. */
   restart(position: number): Promise<void>;
+  /** Adds a learner and starts its process, without waiting until it serves. */
+  addLearner(): Promise<Server>;
 }
 
 interface MemberOptions {
+  readonly size?: number;
+  /** Returns what to put in front of the command of the member with this name. */
+  readonly wrapper?: (name: string) => readonly string[];
   readonly syncDelayMs?: number;
   readonly env?: Readonly<Record<string, string>>;
 }
@@ -24,7 +31,7 @@ const secure = (url: string): string => url.replace("http:", "https:");
 
 export async function startMembers(
   bench: Bench,
-  { syncDelayMs = 0, env = {} }: MemberOptions = {},
+  { size = 3, wrapper = () => [], syncDelayMs = 0, env = {} }: MemberOptions = {},
 ): Promise<Members> {
   const ca = new TestCa(bench.scratch);
   const { certFile, keyFile } = ca.issue("member");
@@ -34,15 +41,15 @@ export async function startMembers(
     `${prefix}trusted-ca-file=${ca.caFile}`,
     `${prefix}client-cert-auth`,
   ]);
-  const ports = await freePorts(3);
-  const startOptions = ({ position, clientUrl, listenPeerUrl }: ClusterMember) => ({
+  const ports = await freePorts(size);
+  const startOptions = ({ name, position, clientUrl, listenPeerUrl }: ClusterMember) => ({
     flags: [
       `--listen-client-urls=${clientUrl},https://127.0.0.1:${ports[position]}`,
       `--listen-peer-urls=${secure(listenPeerUrl)}`,
     ],
     env,
     // With -D the server keeps the process id, so that its CPU time and memory are measured, not strace's.
-    wrapper: syncDelayMs === 0 ? [] : [...slowSyncs(syncDelayMs, "/dev/null"), "-D"],
+    wrapper: [...wrapper(name), ...(syncDelayMs === 0 ? [] : [...slowSyncs(syncDelayMs, "/dev/null"), "-D"])],
   });
   const cluster = await bench.startCluster(tlsFlags, ports.length, {
     advertisePeerUrl: (_, url) => secure(url),
@@ -59,6 +66,16 @@ export async function startMembers(
       if ((await member.stop())?.signal === "SIGKILL")
         throw new Error(`${member.name} did not stop after SIGTERM`);
       await member.start(startOptions(member), 60_000);
+    },
+    async addLearner() {
+      const member = await cluster.newMember();
+      ports.push(...(await freePorts(1)));
+      const request = { peerURLs: [member.peerUrl], isLearner: true };
+      await call(cluster.members[0]!.server!, AbortSignal.timeout(10_000), Cluster.method.memberAdd, request);
+      return await member.launch({
+        ...startOptions(member),
+        begin: member.clusterFlags("existing", cluster.members),
+      });
     },
   };
 }

@@ -1,7 +1,11 @@
 /** The profile `large-objects`: a store of Kubernetes objects is loaded, listed, watched, compacted and restarted. */
+import { join } from "node:path";
 import { Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
+import { recordBytesSql } from "../../../src/state/mvcc/row-codec";
+import { connect } from "../../../src/storage/connection";
 import type { Server } from "../../tools/server";
 import { processCpuMs } from "../load";
+import { pod } from "../objects/kinds";
 import { KubernetesObjects } from "../objects/objects";
 import { memoryBytes } from "../process-cost";
 import { type Bench, higher, lower, type Measure, type Scenario, serversOf } from "../scenario";
@@ -16,7 +20,13 @@ const sampleTimeoutMs = 15 * 60_000;
 interface Values {
   readonly valueBytes: number;
   readonly incompressible?: boolean;
+  readonly kind?: typeof pod;
+  readonly workloads?: number;
 }
+
+const mixedObjects: Values = { valueBytes: 4096 };
+/** The pods of a few workloads have much in common, and compress about as well as real ones. */
+const similarPods: Values = { valueBytes: 4096, kind: pod, workloads: 5 };
 
 const prepared = new Map<string, KubernetesObjects>();
 
@@ -90,13 +100,23 @@ export async function restart({ bench, signal, record }: Sample, client: ObjectC
   await client.verify(restarted, signal);
 }
 
-export async function allPhases(sample: Sample): Promise<void> {
+/** The stored size of the rows, divided by their uncompressed size. */
+function compressionRatioOf({ kind, dataDir }: Server): number {
+  if (kind === "etcd") return 1;
+  using database = connect(join(dataDir, "state-1", "state.db"), "read");
+  return database
+    .query(`SELECT total(length(record)) / total(${recordBytesSql}) FROM revisions`)
+    .values()[0]![0] as number;
+}
+
+export async function allPhases(sample: Sample, values = mixedObjects): Promise<void> {
   const { bench, meter, signal, record } = sample;
-  const client = objectClient(bench, { valueBytes: 4096 });
+  const client = objectClient(bench, values);
   const server = await bench.start(largeQuota);
   const measure = <Result>(work: () => Promise<Result>, until?: "response") =>
     meter.measure([server], signal, work, until);
   await load(sample, client, [server]);
+  record("compression", compressionRatioOf(server));
   if (bench.runs("list")) await list(sample, client, server);
   if (bench.runs("watch") || bench.runs("compaction")) {
     const written = await client.write([server], signal, 1, 3);
@@ -171,17 +191,18 @@ function loadOnly(name: string, title: string, goal: number, values: Values, mem
   };
 }
 
-export const largeObjectScenarios: readonly Scenario[] = [
-  {
-    name: "objects",
+function withAllPhases(name: string, what: string, values: Values): Scenario {
+  return {
+    name,
     pairs: 3,
     phases: ["load", "list", "watch", "compaction", "second-compaction", "defragment", "snapshot", "start"],
     rows: [
-      higher("load", "writes of 250,000 objects of 4 KB, one member", "/s", 1),
+      higher("load", `writes of 250,000 ${what} of 4 KB, one member`, "/s", 1),
       lower("load-cpu", "the same, CPU per write", "us", 0.6),
       lower("load-written", "the same, written to disk per object", "B", 0.5),
       lower("load-p99", "the same, probe p99", "ms"),
       lower("size", "database size", "MB", 0.95),
+      lower("compression", "compression ratio of the rows", "x"),
       lower("list-cpu", "two clients list everything: CPU", "ms", 0.6),
       { ...lower("list-p99", "the same, write p99 meanwhile", "ms"), ownGoal: 15 },
       lower("list-time", "the same, time", "ms", 0.9),
@@ -199,8 +220,13 @@ export const largeObjectScenarios: readonly Scenario[] = [
       lower("snapshot-cpu", "the same, CPU", "ms"),
       lower("start", "startup after kill -9", "ms", 0.4),
     ],
-    run: sampled(allPhases),
-  },
+    run: sampled((sample) => allPhases(sample, values)),
+  };
+}
+
+export const largeObjectScenarios: readonly Scenario[] = [
+  withAllPhases("objects", "objects", mixedObjects),
+  withAllPhases("objects-pods", "similar pods", similarPods),
   {
     name: "objects-paced",
     pairs: 3,
