@@ -105,8 +105,8 @@ export class Checkpoints {
     const nowMs = clock.monotonicMs();
     const hasWrites = nowMs - this.#lastWrite.seenAtMs < quietMs;
     const isBehind = nowMs - this.#heavyLoadAtMs < heavyLoadMemoryMs;
-    const needsSpace = state.journal.commitRefused || isDiskTight();
-    return hasWrites && !isBehind && !needsSpace && nowMs >= this.#hurriesUntilMs;
+    if (!hasWrites || isBehind || nowMs < this.#hurriesUntilMs) return false;
+    return !state.journal.commitRefused && !isDiskTight();
   }
 
   /** Requests a truncation of the log at the next tick. */

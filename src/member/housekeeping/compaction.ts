@@ -7,10 +7,7 @@ import { Waiters, type WorkContext } from "./waiters";
 import type { WritePace } from "./write-pace";
 
 interface CompactionParts extends Uses<"state" | "clock" | "report"> {
-  readonly options: Pick<
-    MemberOptions,
-    "compactionBatchRows" | "compactionPauseMs" | "quotaBytes" | "observer"
-  >;
+  readonly options: Pick<MemberOptions, "compactionBatchRows" | "compactionPauseMs" | "observer">;
   readonly pace: Pick<WritePace, "reset" | "schedule">;
   readonly isSpaceShort: () => boolean;
   /** The size of the database that counts against the quota. */
@@ -26,9 +23,8 @@ const stepRowsMax = 100;
 /** A compaction that is behind removes this many rows for each row written, in steps of up to `catchUpRowsMax`. */
 const catchUpFactor = 2;
 const catchUpRowsMax = 1_000;
-/** A compaction waits for paced checkpoints only until the database has grown by this much, or to this share of its quota. */
+/** Pacing is suspended if the database grows by this much during a compaction. */
 const pacedGrowthBytesMax = 4 * 1024 ** 2;
-const pacedQuotaShareMax = 0.8;
 /** How long compaction pauses while an open read still needs the rows that it would remove. */
 const pinnedPauseMs = 200;
 
@@ -91,11 +87,8 @@ export class Compaction {
 
   /** Paced checkpoints must not keep a caller waiting, or cost space that a prompt compaction would have freed. */
   get #isInHurry(): boolean {
-    const { quotaBytes } = this.parts.options;
-    const usedBytes = this.parts.usedBytes();
-    const hasGrown = usedBytes > this.#startBytes + pacedGrowthBytesMax;
-    const isNearQuota = quotaBytes >= 0 && usedBytes >= pacedQuotaShareMax * quotaBytes;
-    return !this.#waiters.isEmpty || this.#isBehind || hasGrown || isNearQuota;
+    const hasGrown = this.parts.usedBytes() > this.#startBytes + pacedGrowthBytesMax;
+    return !this.#waiters.isEmpty || this.#isBehind || hasGrown;
   }
 
   #stepAfter(pauseMs: number): void {

@@ -60,6 +60,8 @@ interface HousekeepingParts extends Uses<"ports" | "report" | "fatal"> {
   readonly logTruncated: (index: LogIndex, term: Term | undefined) => void;
 }
 
+const nearQuotaShare = 0.8;
+
 export class Housekeeping {
   readonly checkpoints: Checkpoints;
   readonly compaction: Compaction;
@@ -111,13 +113,15 @@ export class Housekeeping {
     });
     this.checkpoints = checkpoints;
     this.#commits = commits;
+    const isNearQuota = () =>
+      options.quotaBytes >= 0 && member.space.usedBytes >= nearQuotaShare * options.quotaBytes;
     const paced = () => {
       const delay = new WriteDelay({
         clock,
         lastIndex: () => parts.log.lastIndex,
         appliedIndex: () => state.appliedIndex,
       });
-      const pace = new WritePace({ state, clock, commits, checkpoints, delay });
+      const pace = new WritePace({ state, clock, commits, checkpoints, delay, isNearQuota });
       return {
         ...shared,
         pace,

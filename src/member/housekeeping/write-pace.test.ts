@@ -12,13 +12,21 @@ function stage() {
     mayPace: () => checkpoints.isPaced,
     hurry: () => void (checkpoints.isPaced = false),
   };
-  const seen = { steps: 0, delayMs: 2, isUrgent: false, isInHurry: false, committedBytesMax: 0 };
+  const seen = {
+    steps: 0,
+    delayMs: 2,
+    isUrgent: false,
+    isInHurry: false,
+    isNearQuota: false,
+    committedBytesMax: 0,
+  };
   const delay = { isWriting: false, sampleMs: () => seen.delayMs, reset() {} };
   const pace = new WritePace({
     state,
     clock,
     checkpoints,
     delay,
+    isNearQuota: () => seen.isNearQuota,
     commits: {
       schedule() {},
       commitSoon() {
@@ -69,14 +77,17 @@ test("a job waits a limited time for checkpoints, and an urgent job never waits"
   expect(rate()).toBe(1_000);
 });
 
-test("a job waits for the end of a paced checkpoint, or ends the pacing if it is in a hurry", () => {
-  const { seen, checkpoints, rate } = stage();
-  Object.assign(checkpoints, { running: new Promise(() => {}), isPaced: true });
-  expect(rate()).toBe(0);
-  seen.isInHurry = true;
-  expect(rate()).toBeWithin(15, 25);
-  expect(checkpoints.isPaced).toBe(false);
-});
+test.each(["isInHurry", "isNearQuota"] as const)(
+  "a job waits for a paced checkpoint, unless %s",
+  (reason) => {
+    const { seen, checkpoints, rate } = stage();
+    Object.assign(checkpoints, { running: new Promise(() => {}), isPaced: true });
+    expect(rate()).toBe(0);
+    seen[reason] = true;
+    expect(rate()).toBeWithin(15, 25);
+    expect(checkpoints.isPaced).toBe(false);
+  },
+);
 
 test("a job waits for writes in progress, but only briefly", () => {
   const { delay, rate } = stage();

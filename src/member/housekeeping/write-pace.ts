@@ -14,6 +14,8 @@ interface WritePaceParts extends Uses<"clock"> {
   readonly commits: Pick<Commits, "schedule" | "commitSoon" | "whenWritable">;
   readonly checkpoints: Pick<Checkpoints, "rewrote" | "running" | "mayPace" | "hurry">;
   readonly delay: Pick<WriteDelay, "sampleMs" | "isWriting" | "reset">;
+  /** Near the quota, checkpoints are not paced, because the job frees space that writes will soon need. */
+  readonly isNearQuota: () => boolean;
 }
 
 /** Committing this much blocks the event loop for about a millisecond. */
@@ -62,7 +64,7 @@ export class WritePace {
     const dueAtMs = clock.monotonicMs() + pauseMs;
     const attempt = (): void => {
       this.#adapt();
-      if (isUrgent || this.#isInHurry()) checkpoints.hurry();
+      if (isUrgent || this.#isInHurry() || this.parts.isNearQuota()) checkpoints.hurry();
       if (checkpoints.running !== undefined && checkpoints.mayPace())
         return commits.whenWritable(pacedPollMs, pollMs, attempt);
       const waitMs = isUrgent ? 0 : this.#waitMs;
