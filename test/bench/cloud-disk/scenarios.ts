@@ -1,14 +1,14 @@
 /** The profile `cloud-disk`: how background work delays a control plane's writes on disks with a cloud's limits. */
 import { join } from "node:path";
 import { Maintenance } from "../../../src/proto/gen/etcd/rpc_pb";
-import { backupStatus, untilBackedUp } from "../../tools/backups";
+import { untilBackedUp } from "../../tools/backups";
 import { ensureEtcd } from "../../tools/etcd";
 import { runToEnd } from "../../tools/install";
 import type { Server } from "../../tools/server";
 import { ControlPlaneLoad, Latencies } from "../control-plane/load";
 import { type Members, startMembers } from "../control-plane/members";
 import { call } from "../large/calls";
-import { encryptDataDirectory } from "../large/encryption";
+import { backUp, encryptDataDirectory } from "../large/encryption";
 import { compact } from "../large/phases";
 import { runProcess } from "../load";
 import { type Bench, higher, lower, outcomeOf, type Row, type Scenario } from "../scenario";
@@ -73,21 +73,14 @@ const backup: Phase = {
   title: "during a backup",
   ratioGoal: 0.5,
   isRepeated: true,
-  async work({ bench, load, members, disks }) {
+  async work({ bench, members, disks }) {
     const server = members.servers[0]!;
     if (server.kind === "etcd") {
       const save = ["snapshot", "save", join(bench.scratch, `${crypto.randomUUID()}.db`)];
       const { etcdctl } = await ensureEtcd();
       return await runSuccessfully([...disks.wrapper("m1"), etcdctl, `--endpoints=${server.url}`, ...save]);
     }
-    const revision = await revisionOf(server);
-    const response = await fetch(`${server.url}/api/v1/backups`, { method: "POST" });
-    if (!response.ok) throw new Error(`the backup was refused: ${await response.text()}`);
-    await runUntil(load, "the backup is verified", async () => {
-      const { problem, newest } = (await backupStatus(server.url)).destinations[0]!;
-      if (problem !== undefined) throw new Error(`the backup failed: ${problem}`);
-      return BigInt(newest!.revision) >= revision;
-    });
+    await backUp(server, AbortSignal.timeout(timeoutMs), await revisionOf(server));
   },
 };
 

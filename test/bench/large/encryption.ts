@@ -38,6 +38,13 @@ async function untilBackedUp(server: Server, signal: AbortSignal, revision: bigi
   }
 }
 
+/** Starts a backup, and waits until a verified backup has at least this revision. */
+export async function backUp(server: Server, signal: AbortSignal, revision: bigint): Promise<void> {
+  const response = await fetch(`${server.url}/api/v1/backups`, { method: "POST", signal });
+  if (!response.ok) throw new Error(`the backup was refused: ${await response.text()}`);
+  await untilBackedUp(server, signal, revision);
+}
+
 export const encryptionScenarios: readonly Scenario[] = [
   {
     name: "encrypted-small",
@@ -88,12 +95,7 @@ export const encryptionScenarios: readonly Scenario[] = [
       await untilBackedUp(server, signal, 0n);
       await load(sample, client, [server]);
       const revision = await client.revision(server, signal);
-      const backUp = async () => {
-        const response = await fetch(`${server.url}/api/v1/backups`, { method: "POST", signal });
-        if (!response.ok) throw new Error(`the backup was refused: ${await response.text()}`);
-        await untilBackedUp(server, signal, revision);
-      };
-      const cost = await meter.measure([server], signal, backUp, "response");
+      const cost = await meter.measure([server], signal, () => backUp(server, signal, revision), "response");
       record("backup-time", cost.responseMs, (1_000 * cost.cpuMs) / client.count);
       record("backup-p99", cost.probeP99Ms);
     }),
