@@ -65,12 +65,12 @@ export function createMetrics(options: MetricsOptions = {}) {
       /** Seconds. */
       save: duration(
         "etcd_debugging_snap_save_total_duration_seconds",
-        "Duration of database checkpoints, including paced writes.",
+        "Duration of database checkpoints, including rate-limited writes.",
       ),
       /** Seconds. */
       sync: duration(
         "etcd_snap_fsync_duration_seconds",
-        "Time spent writing and syncing the database file during checkpoints, without paced writes.",
+        "Time spent writing and syncing the database file during checkpoints, excluding rate-limited writes.",
       ),
       /** Seconds. */
       databaseSync: duration(

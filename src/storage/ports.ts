@@ -74,7 +74,7 @@ export interface RowReader {
   close(): void;
 }
 
-/** Asked repeatedly while a job writes to the disk at a limited rate. After it returns false, the job runs at full speed. */
+/** Polled while a job writes to disk at a limited rate. Return false to let the job run at full speed. */
 export type MayPace = () => boolean;
 
 export type GraftOutcome = "grafted" | "staged file is damaged";
@@ -98,7 +98,7 @@ export interface DatabaseJobs {
   readonly isBroken: boolean;
   /** Size of SQLite's WAL file. */
   readonly walBytes: number;
-  /** The total time that was spent writing at a limited rate. It says nothing about the disk's speed. */
+  /** The total time spent in paced writes. Metrics of disk latency must exclude it. */
   readonly pacedMs: number;
   /** Makes a checkpoint and resolves with the new covered index. */
   checkpoint(mayPace?: MayPace): Promise<LogIndex>;

@@ -8,18 +8,18 @@ import { constants } from "node:os";
 import { attempt } from "../base/attempt";
 import { errorNumber, libc, openLibrary, systemError } from "./libc";
 
-/** The smallest cloud disks commonly allow 3,000 operations and 125 MB per second. The log needs the rest. */
+/** About a third of a small cloud disk's 3,000 IOPS and 125 MB/s. The rest is left for the Raft log. */
 const operationsPerSecond = 1_000;
 const bytesPerSecond = 50e6;
 /** Cloud disks count a longer write as several operations. */
 export const extentBytesMax = 256 * 1024;
-/** The writes that are submitted together take about this long at those rates. */
+/** One batch of writes uses this many milliseconds of the rate limit. */
 const batchMs = 8;
 
 /** Flags from linux/fs.h. */
 const Flag = { write: 2, waitAfter: 4 } as const;
 const { EINVAL, ENOSYS, EOPNOTSUPP, EPERM, ESPIPE } = constants.errno;
-/** A sandbox, a system call filter or a file system may reject the call. Nothing has been written then. */
+/** These errors mean that `sync_file_range` is unsupported or blocked, not that a write has failed. */
 const unsupported: ReadonlySet<number> = new Set([EINVAL, ENOSYS, EOPNOTSUPP, EPERM, ESPIPE]);
 
 /** Consecutive bytes of a file, which take one operation to write. */
@@ -28,7 +28,7 @@ export interface Extent {
   readonly bytes: number;
 }
 
-/** Splits a range of a file into extents. */
+/** Splits a byte range into extents of at most `extentBytesMax`. */
 export function extentsOfRange(offset: number, bytes: number): Extent[] {
   return Array.from({ length: Math.ceil(bytes / extentBytesMax) }, (_, at) => ({
     offset: offset + at * extentBytesMax,
@@ -94,7 +94,7 @@ export class Writeback {
 
   /**
    * Writes a few extents, waits for the disk, and returns how long to pause before the next call.
-   * @throws if the disk reports an error. That counts as a failed sync: the system takes the pages for written.
+   * @throws if the disk reports an error. That counts as a failed sync: the kernel marks the pages as clean anyway.
    */
   writeBatch(): number {
     const startedAtMs = performance.now();

@@ -77,7 +77,7 @@ export interface Scenario {
   readonly against?: Release | "self";
   /** Flags that only our side gets. */
   readonly ownFlags?: (scratch: string, executable: string) => readonly string[];
-  /** Flags that each build of Keelson gets, on either side. */
+  /** Flags for every Keelson server, including a release that this build is compared with. etcd does not get them. */
   readonly keelsonFlags?: (scratch: string, executable: string) => readonly string[];
   /** The figures of a sample count even if one of its phases failed, because that phase has none. */
   readonly reportsPartialResults?: true;

@@ -177,7 +177,7 @@ export class FreezableDisk implements AsyncDisposable {
     runToEnd([...asRoot(), "umount", "--lazy", this.path]);
   }
 
-  /** Discards all that was not yet written to the device, and mounts it again. No file may be open. */
+  /** Simulates a power cut: discards all data that has not reached the device, and remounts. No file may be open. */
   cutPower(): void {
     // EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH
     const script =

@@ -35,13 +35,13 @@ const smallCheckpointLoggedBytes = 1024 ** 2;
 const smallCheckpointPauseMs = 500;
 /** A checkpoint is also made when compaction or defragmentation has rewritten about this many bytes. */
 const checkpointRewrittenBytes = 2 * 1024 ** 2;
-/** Checkpoints are paced for the sake of clients' writes, so only until this long after the last one. */
+/** Pacing protects the latency of client writes, so it stops this long after the last write. */
 const quietMs = 1_500;
-/** Pacing has fallen behind when this many logged bytes wait for a checkpoint. */
+/** The load counts as heavy when this many logged bytes are not yet checkpointed. */
 const pacedLoggedBytesMax = 4 * 1024 ** 2;
-/** After a heavy load, pacing resumes only after this time. Otherwise it would enlarge the checkpoints in each lull. */
+/** Pacing stays off for this long after a heavy load, so that it does not resume during a brief drop in the load. */
 const heavyLoadMemoryMs = 2_000;
-/** How long a call of {@link Checkpoints.hurry} lasts. */
+/** {@link Checkpoints.hurry} suspends pacing for this long. */
 const hurryMs = 250;
 /**
  * The Raft log is truncated each time it has grown by this many bytes. If it were truncated after every checkpoint, a
@@ -63,7 +63,7 @@ export class Checkpoints {
   #rewrittenBytes = 0;
   #checkpointedAtBytes = 0;
   #checkpointedAtMs: number;
-  /** The value of `#checkpointedAtBytes` for the last checkpoint that has ended. */
+  /** The number of logged bytes at the start of the last successful checkpoint. */
   #coveredBytes = 0;
   #lastWrite = { loggedBytes: 0, seenAtMs: -Infinity };
   #heavyLoadAtMs = -Infinity;

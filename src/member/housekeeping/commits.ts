@@ -31,9 +31,9 @@ const worthwhileBytes = 128 * 1024;
 
 export class Commits {
   #cancelCommit: CancelTimer | undefined;
-  /** Whether the scheduled commit is made however little has been written. */
+  /** True if the scheduled commit must run even if little has been written. */
   #isRequired = false;
-  /** The journal's number of commits after the last one made here. It also commits by itself, after 1 MiB. */
+  /** `journal.commits` after this class's last commit. A higher count means that the state machine has committed since. */
   #knownCommits = 0;
   #isPolling = false;
 

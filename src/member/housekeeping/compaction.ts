@@ -85,7 +85,7 @@ export class Compaction {
     return this.parts.state.compactedRevision > this.#startRevision;
   }
 
-  /** Paced checkpoints must not keep a caller waiting, or cost space that a prompt compaction would have freed. */
+  /** True if pacing would delay a waiting caller, or if the compaction is not keeping up with the writes. */
   get #isInHurry(): boolean {
     const hasGrown = this.parts.usedBytes() > this.#startBytes + pacedGrowthBytesMax;
     return !this.#waiters.isEmpty || this.#isBehind || hasGrown;

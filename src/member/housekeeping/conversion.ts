@@ -121,7 +121,7 @@ export class RowConversion {
     const { state, options, commits, checkpoints, report } = this.parts;
     const target = this.#target;
     if (!state.conversion.isPending(target)) return this.#finish(run);
-    // A paced checkpoint could not catch up with the steps.
+    // Wait for a paced checkpoint to finish. Steps modify pages faster than it writes them.
     if (checkpoints.running !== undefined && checkpoints.mayPace()) return this.#stepAfter(pauseMs, run);
     const usedBytes = this.#usedBytes;
     const quotaBytes = options.quotaBytes < 0 ? Infinity : options.quotaBytes;

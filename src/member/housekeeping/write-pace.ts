@@ -28,7 +28,7 @@ const pollMs = 1;
 const writeWaitMsMax = 3;
 /** A step waits at most this long for an unpaced checkpoint, because under load those can run back to back. */
 const checkpointWaitMsMax = 50;
-/** A step waits for the end of a paced checkpoint, which could otherwise not catch up. It checks this often. */
+/** The polling interval while a step waits for a paced checkpoint, which is slower than the steps. */
 const pacedPollMs = 10;
 /** The extra pause changes once per period. */
 const periodMs = 100;

@@ -132,7 +132,7 @@ export class Journal {
     this.#format = Math.max(this.#format, format);
   }
 
-  /** Makes the next commit write the format number again, and so the database's first page. */
+  /** Forces the next commit to rewrite the format number, which modifies the database's first page. */
   rewriteFormat(): void {
     this.#committedFormat = -1;
   }

@@ -33,8 +33,8 @@ export type CheckpointJob =
   | { readonly kind: "pin" }
   | { readonly kind: "unpin" }
   /**
-   * Writes some pages to the disk at a limited rate, and returns true when none is left. For "wal", these are the
-   * pinned commits. For "database", they are the pages that a checkpoint of those commits, or an "erase", has changed.
+   * Writes the next dirty pages of `file` to disk at a limited rate. Returns true when all are written. The last "pin"
+   * or "erase" job determines the list of pages.
    */
   | { readonly kind: "write-back"; readonly file: "wal" | "database" }
   /** Creates an image, a copy-on-write view of the database file. Must directly follow a complete checkpoint. */
@@ -105,7 +105,7 @@ const pageBytes = 4096;
 const walHeaderBytes = 32;
 const frameHeaderBytes = 24;
 const frameBytes = frameHeaderBytes + pageBytes;
-/** A "write-back" job returns after this time, so that the caller can decide whether to continue. */
+/** The time limit of one "write-back" job. The caller can stop pacing only between jobs. */
 const writebackJobMs = 40;
 
 let path = "";
@@ -117,7 +117,7 @@ const images = new Map<number, Image>();
 let erasure: Erasure | undefined;
 /** A second connection. Its read transaction limits what a checkpoint copies. */
 let reader: Database | undefined;
-/** How far checkpoints have copied SQLite's WAL. */
+/** The position in SQLite's WAL up to which frames have been copied to the database file. */
 let copied: WalScan = { salt: "", frames: 0 };
 const writebacks: { wal?: Writeback; database?: Writeback } = {};
 
@@ -126,7 +126,7 @@ function open(): number {
   try {
     opened.run("PRAGMA wal_autocheckpoint = 0");
     opened.run("PRAGMA synchronous = FULL");
-    // SQLite opens a connection's WAL file at its first read.
+    // Read once now, because SQLite opens the WAL lazily and the process may later run out of file descriptors.
     reader = connect(path, "write");
     reader.run("PRAGMA busy_timeout = 5000; PRAGMA user_version");
     wal = openSync(`${path}-wal`, "r");

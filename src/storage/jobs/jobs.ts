@@ -238,7 +238,7 @@ class WorkerJobs implements DatabaseJobs {
     return this.#queue(job).finally(() => this.#awaitedTasks--);
   }
 
-  /** Adds the reasons for ending the pacing that the caller does not know. */
+  /** Wraps `mayPace`, so that pacing also stops for a waiting task, at shutdown, and after `pacingMsMax`. */
   #limited(mayPace: MayPace): MayPace {
     const endMs = performance.now() + pacingMsMax;
     return () =>

@@ -9,7 +9,7 @@ const restMsMax = 100;
 const burstMs = 1;
 /** Rates are measured over at least this time, which spans several commits of a member under a heavy load. */
 const rateWindowMs = 250;
-/** Under a light load, a member commits once a second. So a window without any growth lasts this long. */
+/** The rate drops to 0 only after this long without growth, because a lightly loaded member commits once a second. */
 const quietWindowMs = 1_500;
 
 /** Returns a function that tells how fast `count` grew in the last complete window, per second. At first that is 0. */

@@ -8,7 +8,7 @@ const writesPerSecond = 3_000;
 const bytesPerSecond = 125e6;
 const sectorBytes = 512;
 
-/** What differs between the two versions of cgroups. */
+/** The paths and file formats of cgroup v1 or v2. */
 interface Hierarchy {
   readonly root: string;
   /** The files of a group that set the limits, and their contents. */
@@ -57,7 +57,7 @@ export class LimitedDisks implements Disposable {
     process.on("exit", this.#remove);
   }
 
-  /** Put in front of a command: it shares the limits with all commands of the same `name`. */
+  /** Returns a command prefix that runs the command in the cgroup `name`, which is created on first use. */
   wrapper(name: string): string[] {
     const processes = join(this.#groups.get(name) ?? this.#create(name), "cgroup.procs");
     return ["sh", "-c", `echo $$ | ${asRoot().join(" ")} tee "$0" >/dev/null && exec "$@"`, processes];
@@ -72,7 +72,7 @@ export class LimitedDisks implements Disposable {
     return group;
   }
 
-  /** The bytes that were written under the limits, and those that were written to the disk by anything. */
+  /** Returns the bytes written by the cgroups (`limited`), and the disk's total (`all`). */
   writtenBytes(): { readonly limited: number; readonly all: number } {
     const { counterFile, counter } = this.#hierarchy;
     const ofGroup = (group: string) =>

@@ -42,7 +42,7 @@ interface Phase {
   /** Whether the work is repeated, because one run of it has too few writes for a p99. */
   readonly isRepeated?: true;
   prepare?(run: Run): Promise<unknown>;
-  /** The latencies count while this runs. */
+  /** Write latency is recorded while this runs. */
   work(run: Run): Promise<unknown>;
 }
 
@@ -107,7 +107,7 @@ const newMember: Phase = {
     const hasCaughtUp = async () => (await revisionOf(learner).catch(() => 0n)) >= revision;
     await runUntil(load, "the new member has caught up", hasCaughtUp);
     const metrics = await (await fetch(`${learner.url}/metrics`)).text();
-    // The log of a quick run is still complete.
+    // In a quick run the log is not truncated yet, so no snapshot is needed.
     if (!bench.quick && !/^etcd_snap_db_save_total_duration_seconds_count [1-9]/m.test(metrics))
       throw new Error("the new member received no snapshot");
   },
@@ -141,13 +141,13 @@ async function measure(run: Run, phase: Phase): Promise<[string, number][]> {
   const before = disks.writtenBytes();
   let workMs = 0;
   for (let done = 0; done < repetitions; done++) {
-    // The work starts when that of the previous phase or repetition has settled.
+    // Let background work from the previous phase or repetition finish first.
     if (!load.isCompacting) await load.run(options.pauseMs);
     const startedAtMs = performance.now();
     load.latencies = latencies;
     await phase.work(run);
     workMs += performance.now() - startedAtMs;
-    // Writes that the work has blocked are answered after its end.
+    // Include the writes that were blocked and are still in flight.
     await load.runUntilCaughtUp();
     load.latencies = new Latencies();
   }
@@ -170,7 +170,7 @@ function onCloudDisks(name: string, title: string, size: number, phases: readonl
     rows: phases.flatMap((phase) => rowsOf(title, phase)),
     async run(bench) {
       const options = bench.quick ? quick : full;
-      // What the previous sample has left unwritten must not count as this one's.
+      // Flush the previous sample's dirty pages, so that they are not counted in this sample.
       runToEnd(["sync"]);
       using disks = new LimitedDisks(bench.scratch);
       const members = await startMembers(bench, { size, wrapper: (member) => disks.wrapper(member) });

@@ -49,7 +49,7 @@ function busy(spinning: number, objects: number, timeGoal?: number, p99Goal?: nu
   };
 }
 
-/** The scheduler's brake: for how many times as long as they work heavy requests pause now. */
+/** Reads the scheduler's current ratio of pause time to work time. It is 0 while the brake is off. */
 async function pauseFactorOf({ url }: Server): Promise<number> {
   const metrics = await (await fetch(`${url}/metrics`)).text();
   return Number(/^keelson_scheduler_pause_ratio (\S+)/m.exec(metrics)?.[1] ?? 0);

@@ -53,7 +53,7 @@ export class ControlPlaneLoad implements Disposable {
   latencies = new Latencies();
   /** Number of requests that were retried during a rolling restart. */
   retries = 0;
-  /** While this is false, compactions that are due are left out. */
+  /** Set to false to skip the periodic compactions. */
   isCompacting = true;
   readonly #rng = new SeededRng(1);
   readonly #pods: Resource;

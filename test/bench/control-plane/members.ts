@@ -21,7 +21,7 @@ export interface Members {
 
 interface MemberOptions {
   readonly size?: number;
-  /** Returns what to put in front of the command of the member with this name. */
+  /** Returns a command prefix for the named member. */
   readonly wrapper?: (name: string) => readonly string[];
   readonly syncDelayMs?: number;
   readonly env?: Readonly<Record<string, string>>;

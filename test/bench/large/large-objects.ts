@@ -100,7 +100,7 @@ export async function restart({ bench, signal, record }: Sample, client: ObjectC
   await client.verify(restarted, signal);
 }
 
-/** The stored size of the rows, divided by their uncompressed size. */
+/** Returns the compressed size of all rows divided by their uncompressed size. etcd does not compress. */
 function compressionRatioOf({ kind, dataDir }: Server): number {
   if (kind === "etcd") return 1;
   using database = connect(join(dataDir, "state-1", "state.db"), "read");
