@@ -28,7 +28,7 @@ export function startWriteJob(
   { services, call }: ServiceAccess,
   writes: readonly Write[],
   { skipped, isAttended = false }: WriteJobOptions = {},
-): JobView {
+): JobView<WriteJobResult> {
   // After a failed job, a client would have to assume that some keys were written.
   const readOnly = services.rights.readOnlyRefusalOf("keys");
   if (readOnly !== undefined) throw refuse(readOnly);

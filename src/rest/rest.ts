@@ -10,7 +10,7 @@ import { type AlarmMember, AlarmType } from "../proto/gen/etcd/rpc_pb";
 import { Admission } from "../api/admission";
 import type { HttpObserver, HttpTracer } from "../api/observer";
 import { type Caller, nobody } from "../api/caller";
-import { type Answer, type BodyWriter, jsonBody, type StreamedBody } from "../api/http/answer";
+import type { Answer, BodyWriter, StreamedBody } from "../api/http/answer";
 import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
 import type { Operation } from "./operation";
@@ -23,6 +23,8 @@ import { whileLoggedIn } from "../transport/http/access/while-logged-in";
 import type { ApiServices } from "../service/services";
 import type { Audit } from "../api/audit";
 import { deniesAccess, requestEvent } from "../transport/http/access/audit-event";
+import { pieceOf } from "./json-pieces";
+import { ProblemShape } from "./schemas";
 
 /** The most requests that are handled at the same time, not counting streams. */
 const requestsMax = 4_096;
@@ -312,7 +314,7 @@ export class RestApi {
       this.#unexpected(error, operation, requestId);
       problem = new Problem("internal", "Internal server error.");
     }
-    if (problem.kind === "compacted" && problem.details.more?.["oldestRevision"] === undefined) {
+    if (problem.kind === "compacted" && problem.details.more?.oldestRevision === undefined) {
       const oldestRevision = String(Math.max(1, this.options.services.store.compactedRevision));
       problem = new Problem("compacted", problem.message, { ...problem.details, more: { oldestRevision } });
     }
@@ -327,7 +329,11 @@ export class RestApi {
     // If the request was refused before routing, its HTTP method decides whether it counts as a write.
     const writes = operation === undefined ? !onlyReads(plain) : operation.write !== "no";
     const document = problemDocument(problem, requestId, writes);
-    return { status: problem.status, headers: problemHeaders(problem), body: jsonBody(document) };
+    return {
+      status: problem.status,
+      headers: problemHeaders(problem),
+      body: `${pieceOf(ProblemShape, document)}\n`,
+    };
   }
 
   #unexpected(error: unknown, operation: Operation | undefined, requestId: string): void {

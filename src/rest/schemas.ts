@@ -11,7 +11,7 @@ import { optionalText, text } from "./fields";
 
 export const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
   Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
-export const oneOf = <Word extends string>(words: readonly Word[]) =>
+export const oneOf = <const Word extends string>(words: readonly Word[]) =>
   Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
 export const Time = Type.String({ format: "date-time" });
 export const Decimal = Type.String({

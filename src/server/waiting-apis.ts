@@ -145,12 +145,11 @@ export class WaitingApis {
       return page(503, JSON.stringify({ code: error.code, message: error.message }), "application/json");
     if (!path.startsWith("/api/"))
       return (await this.#consolePage(request)) ?? page(503, `${error.message}\n`);
-    const problem = problemOf(error, {
-      more: { sealedCause: this.#sealedCause(request.header(causeHeader)) },
+    const problem = problemOf(error);
+    const body = JSON.stringify({
+      ...problemDocument(problem, randomUUID(), method !== "GET" && method !== "HEAD"),
+      sealedCause: this.#sealedCause(request.header(causeHeader)),
     });
-    const body = JSON.stringify(
-      problemDocument(problem, randomUUID(), method !== "GET" && method !== "HEAD"),
-    );
     return {
       status: problem.status,
       headers: Object.entries(problemHeaders(problem)),

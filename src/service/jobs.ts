@@ -17,7 +17,7 @@ const abandonedMs = 60_000;
 type JobState = "running" | "done" | "failed" | "canceled";
 
 /** What a client sees of a job. */
-export interface JobView {
+export interface JobView<Result = unknown> {
   readonly id: string;
   readonly kind: string;
   readonly state: JobState;
@@ -26,7 +26,8 @@ export interface JobView {
   /** The work done so far, in the same unit as `total`. `total` is 0 while it is unknown. */
   readonly done: number;
   readonly total: number;
-  readonly result: unknown;
+  /** Undefined unless the job is done. */
+  readonly result: Result | undefined;
   readonly error: string | undefined;
 }
 
@@ -75,7 +76,7 @@ export class Jobs {
   ) {}
 
   /** Starts a job. Throws a StoreError if too many jobs are running. */
-  start(kind: string, call: Call, work: (context: JobContext) => Promise<unknown>): JobView {
+  start<Result>(kind: string, call: Call, work: (context: JobContext) => Promise<Result>): JobView<Result> {
     const { user } = call.caller;
     const running = [...this.#jobs.values()].flatMap(({ work: context }) => context ?? []);
     const usage = { total: running.length, own: running.filter(({ caller }) => caller.user === user).length };
@@ -110,7 +111,7 @@ export class Jobs {
       (error: unknown) =>
         this.#end(job, context.canceled ? "canceled" : "failed", undefined, messageOf(error)),
     );
-    return job.view;
+    return job.view as JobView<Result>;
   }
 
   #end(job: Job, state: JobState, result: unknown, error: string | undefined): void {

@@ -10,7 +10,7 @@ test("the button and the command that cancel a job disappear when it ends", asyn
   const gate = Promise.withResolvers<void>();
   const { start } = Jobs.prototype;
   using _start = spyOn(Jobs.prototype, "start").mockImplementation(function (this: Jobs, kind, call, work) {
-    return start.call(this, kind, call, (context) => gate.promise.then(() => work(context)));
+    return start.bind(this)(kind, call, (context) => gate.promise.then(() => work(context)));
   });
   try {
     const job = await (await fetch(`${member.url}/api/v1/snapshots`, { method: "POST" })).json();

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { cpSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Runner } from "../../src/backup/runner";
+import { Backups } from "../../src/service/backups/backups";
 import { storedClockJumps } from "../../src/state/history/clock-jumps";
 import { backupStatus, momentBetween, untilArchived, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
@@ -30,6 +31,20 @@ async function preview(query: string): Promise<Record<string, unknown>> {
   await api.resultOf(job);
   return api.ok("GET", `/previews/${id}`);
 }
+
+test("an archive that covers no known time yet is shown without a time, not with 0 or 1970", async () => {
+  const { status } = Backups.prototype;
+  const archivedUntil = async (archivedUntilMs: number) => {
+    using _status = spyOn(Backups.prototype, "status").mockImplementation(async function (this: Backups) {
+      const { destinations, ...rest } = await status.call(this);
+      return { ...rest, destinations: destinations.map((one) => ({ ...one, archivedUntilMs })) };
+    });
+    const page = await (await fetch(`${store.url}/ui/backups`)).text();
+    return [(await backupStatus(store.url)).destinations[0]!.archivedUntil, page.includes(">Log archived<")];
+  };
+  expect(await archivedUntil(1_000)).toEqual(["1970-01-01T00:00:01.000Z", true]);
+  expect(await archivedUntil(0)).toEqual([undefined, false]);
+});
 
 test("a clock that is eight days ahead for a while deletes no moment and hides no write", async () => {
   await api.ok("PUT", "/moments/before", {});

@@ -3,10 +3,15 @@ import { utf8Text } from "../../base/bytes";
 import { Problem } from "./problem";
 import { base64UrlDecode } from "./raw-target";
 
+/** Exactly one of the two properties is present. */
+export type ByteField<Name extends string> = { readonly [Property in Name | `${Name}64`]?: string };
+
 /** `{name: text}` when the bytes are valid UTF-8, `{name64: …}` otherwise. */
-export function byteField(name: string, bytes: Uint8Array): Record<string, string> {
+export function byteField<Name extends string>(name: Name, bytes: Uint8Array): ByteField<Name> {
   const text = utf8Text(bytes);
-  return text === undefined ? { [`${name}64`]: Buffer.from(bytes).toString("base64url") } : { [name]: text };
+  const field =
+    text === undefined ? { [`${name}64`]: Buffer.from(bytes).toString("base64url") } : { [name]: text };
+  return field as ByteField<Name>;
 }
 
 /**

@@ -113,13 +113,23 @@ export const problemKinds = {
 
 export type ProblemKind = keyof typeof problemKinds;
 
+/** The metadata of a key whose condition did not hold. */
+interface CurrentKey {
+  readonly key?: string;
+  readonly key64?: string;
+  readonly createRevision: bigint;
+  readonly modRevision: bigint;
+  readonly version: bigint;
+  readonly lease?: string;
+}
+
 /** Optional parts of a problem. */
 interface ProblemDetails {
   readonly fix?: string;
   /** Why a login was refused. It determines the advice, unless `fix` is set. */
   readonly reason?: LoginRefusal | undefined;
   /** Further fields of the document, besides the standard ones. */
-  readonly more?: Readonly<Record<string, unknown>>;
+  readonly more?: { readonly current?: CurrentKey | null; readonly oldestRevision?: bigint | string };
   readonly headers?: Readonly<Record<string, string>>;
   /** The store's error that caused the problem. */
   readonly cause?: StoreError;
@@ -154,11 +164,7 @@ export class Problem extends Error {
 }
 
 /** The problem document that the client gets. Only failed writes have `outcome`. */
-export function problemDocument(
-  problem: Problem,
-  requestId: string,
-  write: boolean,
-): Record<string, unknown> {
+export function problemDocument(problem: Problem, requestId: string, write: boolean) {
   const { status, title, fix } = problemKinds[problem.kind];
   const { cause, reason } = problem.details;
   return {
@@ -170,13 +176,13 @@ export function problemDocument(
     ...(reason === undefined ? {} : { reason }),
     requestId,
     ...(cause === undefined ? {} : { etcd: { code: cause.code, message: cause.message } }),
-    ...(write ? { outcome: problem.definite ? "not-applied" : "unknown" } : {}),
+    ...(write ? { outcome: problem.definite ? ("not-applied" as const) : ("unknown" as const) } : {}),
     ...(cause instanceof QuotaError ? { quota: breachJson(cause.breach) } : {}),
     ...problem.details.more,
   };
 }
 
-function breachJson({ target: { kind, name }, limit, figures }: QuotaBreach): Record<string, unknown> {
+function breachJson({ target: { kind, name }, limit, figures }: QuotaBreach) {
   if (kind === "user") return { user: name, limit, ...figures };
   const bytes = fromBinaryString(name);
   const prefix = utf8Text(bytes);

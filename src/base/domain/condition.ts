@@ -4,7 +4,6 @@
  */
 import { type ConditionName, conditionTable } from "./condition-table";
 
-/** REST returns this, without `ageMs` and `forRoot`. */
 export interface Condition {
   readonly name: string;
   /** The id of the member that has reported it. Absent if it concerns the whole cluster. */
@@ -32,6 +31,9 @@ export interface Condition {
   /** What root sees instead. Only this may name users, roles, issuers, keys or backup destinations. */
   readonly forRoot?: Pick<Condition, "text" | "remedy" | "keyIds">;
 }
+
+/** A condition as a caller sees it: `verifiedAt` replaces `ageMs`, and `forRoot` is either applied or removed. */
+export type ListedCondition = Omit<Condition, "ageMs" | "forRoot">;
 
 export function verified(name: ConditionName, text: string, ageMs = 0): Condition {
   return { name, state: "verified", text, ageMs };

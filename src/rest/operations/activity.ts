@@ -6,7 +6,7 @@ import { errorCauses } from "../../service/status/activity/error-causes";
 import type { Subject } from "../../service/status/activity/report";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { bytesProperties, HexId, named } from "../schemas";
 import { windowParameter } from "../times";
@@ -131,17 +131,20 @@ export type ActivityJson = Static<typeof ActivityShape>;
 
 const rounded = (value: number): number => Number(value.toPrecision(4));
 
-function subjectJson({ method, client, user, agent, key, isPrefix }: Subject) {
+function clientJson({ client, user, agent }: Subject) {
+  return { ...(client ? { client } : {}), ...(user ? { user } : {}), ...(agent ? { agent } : {}) };
+}
+
+function subjectJson(subject: Subject) {
+  const { method, key, isPrefix } = subject;
   return {
     ...(method ? { method } : {}),
-    ...(client ? { client } : {}),
-    ...(user ? { user } : {}),
-    ...(agent ? { agent } : {}),
+    ...clientJson(subject),
     ...(key === undefined ? {} : byteField(isPrefix === true ? "prefix" : "key", fromBinaryString(key))),
   };
 }
 
-function rowJson(row: ActivityRow): Static<typeof RowShape> {
+function rowJson(row: ActivityRow) {
   return {
     ...subjectJson(row.of),
     ...(row.of.oneByOne === true ? { oneByOne: true } : {}),
@@ -159,11 +162,11 @@ function rowJson(row: ActivityRow): Static<typeof RowShape> {
   };
 }
 
-function errorsJson({ of, requests, perSecond }: ActivityRow): Static<typeof ErrorsShape> {
-  return { cause: of.cause ?? "other", ...subjectJson(of), count: requests, perSecond: rounded(perSecond) };
+function errorsJson({ of, requests, perSecond }: ActivityRow) {
+  return { cause: of.cause ?? "other", ...clientJson(of), count: requests, perSecond: rounded(perSecond) };
 }
 
-function activityJson(view: ActivityView): ActivityJson {
+function activityJson(view: ActivityView) {
   return {
     seconds: Math.round(view.coveredMs / 1_000),
     members: [...view.members],
@@ -208,7 +211,7 @@ function activityJson(view: ActivityView): ActivityJson {
   };
 }
 
-export const getActivity: Operation = operation({
+export const getActivity = operation({
   id: "getActivity",
   method: "GET",
   path: "/activity",

@@ -37,11 +37,14 @@ import { txnOperations } from "./txn";
 import { undeleteOperations } from "./undelete";
 import { watchOperations } from "./watch";
 
-function tagged(tag: string, ...some: readonly (Operation | readonly Operation[])[]): Operation[] {
-  return some.flat().map((operation) => ({ ...operation, tag }));
+type Group = Operation | readonly Operation[];
+type MemberOf<Some> = Some extends readonly (infer One)[] ? One : Some;
+
+function tagged<Groups extends Group[]>(tag: string, ...groups: Groups): MemberOf<Groups[number]>[] {
+  return groups.flat().map((operation) => ({ ...operation, tag }) as MemberOf<Groups[number]>);
 }
 
-export const operations: readonly Operation[] = [
+const table = [
   ...tagged("keys", kvOperations),
   ...tagged(
     "lists",
@@ -64,3 +67,8 @@ export const operations: readonly Operation[] = [
   ...tagged("access", roleOperations, userOperations, revokeCredentials, authenticationOperations, listAudit),
   ...tagged("maintenance", applySetup, backupOperations, restoreOperations, undeleteOperations),
 ];
+
+export const operations: readonly Operation[] = table;
+
+/** The union of all operations, each with the types of its own method, path and responses. */
+export type DeclaredOperation = (typeof table)[number];

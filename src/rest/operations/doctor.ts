@@ -3,7 +3,7 @@ import { Type } from "@sinclair/typebox";
 import { examineCluster, findingStates } from "../../service/status/doctor";
 import { clusterReport } from "../../service/status/collect-report";
 import { json } from "../../api/http/answer";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { HexId, named, oneOf, Time } from "../schemas";
 
@@ -23,7 +23,7 @@ const DoctorShape = named("Diagnosis", {
   ),
 });
 
-export const getDoctor: Operation = operation({
+export const getDoctor = operation({
   id: "getDoctor",
   method: "GET",
   path: "/doctor",

@@ -1,22 +1,15 @@
 /** The history of one key: all its revisions that are not compacted, with their times and writers. */
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { rulesOf } from "../../api/methods";
-import { Type } from "@sinclair/typebox";
+import { type Static, Type } from "@sinclair/typebox";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import { type Answer, json } from "../../api/http/answer";
+import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
-import {
-  jsonAnswer,
-  operation,
-  type Operation,
-  type Read,
-  type RestRequest,
-  type TailParameter,
-} from "../operation";
+import { jsonAnswer, operation, type Read, type RestRequest, type TailParameter } from "../operation";
 import { decimal, flag, integer } from "../parameters";
 import * as field from "../fields";
-import { changeProperties, Decimal, named } from "../schemas";
+import { changeProperties, Decimal, named, oneOf } from "../schemas";
 import type { ApiServices } from "../../service/services";
 import { timeText } from "../times";
 import { codedKey, plainKey } from "./kv";
@@ -34,8 +27,9 @@ export const WriterShape = named("Writer", {
   user: field.text("Empty if authentication was disabled."),
   subject: field.optionalText("Who acted as the user, if an identity provider authenticated the client."),
   address: field.text('The IP address of the client, or "unix". Empty for internal writes.'),
-  by: Type.Union(["client", "admin-token", "lease-expiry", "rollback"].map((by) => Type.Literal(by))),
+  by: oneOf(["client", "admin-token", "lease-expiry", "rollback"]),
 });
+export type WriterJson = Static<typeof WriterShape>;
 const KeyVersion = named("KeyVersion", {
   ...changeProperties,
   time: field.optionalTime("Time of the write, accurate to one second."),
@@ -48,15 +42,13 @@ const KeyHistory = named("KeyHistory", {
   before: Type.Optional(Decimal),
 });
 
-function versionJson(kv: KeyValue, keysOnly: boolean): Record<string, unknown> {
-  if (kv.version === 0n) return { type: "delete", ...byteField("key", kv.key), modRevision: kv.modRevision };
-  return { type: "put", ...(keysOnly ? metadataJson(kv) : keyValueJson(kv)) };
+function versionJson(kv: KeyValue, keysOnly: boolean) {
+  if (kv.version === 0n)
+    return { type: "delete" as const, ...byteField("key", kv.key), modRevision: kv.modRevision };
+  return { type: "put" as const, ...(keysOnly ? metadataJson(kv) : keyValueJson(kv)) };
 }
 
-async function history(
-  request: RestRequest<unknown, Read<typeof query>, unknown>,
-  services: ApiServices,
-): Promise<Answer> {
+async function history(request: RestRequest<unknown, Read<typeof query>, unknown>, services: ApiServices) {
   const { before, limit = versionsDefault, keysOnly = false, serializable = false } = request.query;
   const below = before === undefined || before > BigInt(Number.MAX_SAFE_INTEGER) ? Infinity : Number(before);
   const call = request.call();
@@ -78,7 +70,7 @@ async function history(
   );
 }
 
-function at(tail: TailParameter, suffix: string): Operation {
+function at(tail: TailParameter, suffix: "" | "64") {
   return operation({
     id: `getHistory${suffix}`,
     method: "GET",
@@ -106,7 +98,7 @@ function at(tail: TailParameter, suffix: string): Operation {
   });
 }
 
-export const historyOperations: readonly Operation[] = [
+export const historyOperations = [
   at({ ...plainKey, description: "The key: the rest of the path after /history/, encoded as for /kv/." }, ""),
   at(codedKey, "64"),
 ];

@@ -21,19 +21,12 @@ import { startWriteJob } from "../../bulk/write-job";
 import { planWarnings, type WritePlan } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { filterOf } from "../../service/browse/key-search";
-import { type Answer, json } from "../../api/http/answer";
+import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { listSlots } from "../../transport/http/list-slots";
 import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
-import {
-  jsonAnswer,
-  operation,
-  type Operation,
-  rawOperation,
-  type Read,
-  type RestRequest,
-} from "../operation";
+import { jsonAnswer, operation, rawOperation, type Read, type RestRequest } from "../operation";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { rangeOf, rangeParameters } from "../ranges";
 import * as field from "../fields";
@@ -118,18 +111,13 @@ async function readFile(pieces: AsyncIterable<Uint8Array>): Promise<Uint8Array> 
   return Buffer.concat(parts);
 }
 
-function previewJson({
-  key,
-  kind,
-  bytes,
-  value = emptyBytes,
-}: WritePlan["first"][number]): Static<typeof ImportedKeyShape> {
+function previewJson({ key, kind, bytes, value = emptyBytes }: WritePlan["first"][number]) {
   let end = previewValueBytesMax;
   // Do not cut within a UTF-8 character.
   while (end > previewValueBytesMax - 3 && ((value[end] ?? 0) & 0xc0) === 0x80) end--;
   return {
     ...byteField("key", key),
-    change: kind === "new" ? "added" : "changed",
+    change: kind === "new" ? ("added" as const) : ("changed" as const),
     bytes,
     ...(kubernetesPart(key) !== "secret" && byteField("value", value.subarray(0, end))),
   };
@@ -138,7 +126,7 @@ function previewJson({
 async function runImport(
   request: RestRequest<unknown, Read<typeof importQuery>, unknown>,
   access: ServiceAccess,
-): Promise<Answer> {
+) {
   const { query } = request;
   const {
     dryRun = false,
@@ -173,7 +161,7 @@ async function runImport(
       `You do not have permission to write ${plainLine(plan.forbidden)}.`,
     );
   const { writes } = plan;
-  const result: ImportJson = {
+  const result = {
     dryRun,
     ...about,
     warnings: [...about.warnings, ...planWarnings(plan)],
@@ -195,7 +183,7 @@ async function runImport(
   return json(202, { ...result, job: id }, { location: `${basePath}/jobs/${id}` });
 }
 
-export const importExportOperations: readonly Operation[] = [
+export const importExportOperations = [
   rawOperation({
     id: "importKeys",
     method: "POST",

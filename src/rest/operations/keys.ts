@@ -20,11 +20,11 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
 import type { KeyParts } from "../../service/kv/kv";
-import { type Answer, type BodyWriter, json, jsonHeaders, jsonText } from "../../api/http/answer";
+import { type BodyWriter, json, jsonHeaders } from "../../api/http/answer";
 import type { PlainCall } from "../../api/plain-call";
 import { type Cursor, decodeCursor, encodeCursor } from "../cursor";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
-import { jsonAnswer, operation, type Operation, type Read, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type Read, type RestRequest } from "../operation";
 import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
@@ -37,6 +37,7 @@ import { Decimal, Key, named } from "../schemas";
 import type { ApiServices } from "../../service/services";
 import { revisionOf, readPointParameter } from "../times";
 import { DeleteResult } from "./kv";
+import { answerInPieces, frameOf, pieceOf, streamedItems } from "../json-pieces";
 
 const pageKeysDefault = 1_000;
 const pageKeysMax = 10_000;
@@ -140,7 +141,7 @@ async function planOf(request: ListRequest, services: ApiServices): Promise<List
   };
 }
 
-async function list(request: ListRequest, services: ApiServices): Promise<Answer> {
+async function list(request: ListRequest, services: ApiServices) {
   const { countOnly = false, sort = "key", order = "asc" } = request.query;
   const plan = await planOf(request, services);
   if (countOnly) {
@@ -177,7 +178,7 @@ type RangeStream = PullStream<typeof RangeRequestSchema, typeof RangeStreamRespo
 /**
  * Lists keys in ascending key order. They are streamed, so that only a small part of the list is in memory.
  */
-async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiServices): Promise<Answer> {
+async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiServices) {
   const pinned = await pin(request, plan, services);
   const call = request.call(KV.method.rangeStream);
   const last = plan.cursor?.lastKey;
@@ -194,11 +195,10 @@ async function listInOrder(request: ListRequest, plan: ListPlan, services: ApiSe
   ).start((self) => services.kv.rangeStream(self, call));
   // Read the first chunk of keys before sending headers, so that an early error can still set the HTTP status.
   const first = await stream.next();
-  return {
-    status: 200,
+  return answerInPieces(KeyList, {
     headers: listHeaders(plan, pinned),
     body: (writer) => writeInOrder(new ListWriter(writer, plan, pinned), stream, first, call),
-  };
+  });
 }
 
 function listHeaders(plan: ListPlan, { revision }: Pinned): Record<string, string> {
@@ -219,16 +219,17 @@ class ListWriter {
     readonly plan: ListPlan,
     readonly pinned: Pinned,
   ) {
-    if (!plan.lines) this.#text = `${jsonText(this.#head()).slice(0, -1)},"keys":[`;
+    if (!plan.lines)
+      this.#text = frameOf(KeyList, { ...this.#head(), keys: streamedItems, more: false }).start;
   }
 
-  #head(): Record<string, unknown> {
+  #head() {
     return { revision: this.pinned.revision, count: String(this.pinned.count) };
   }
 
   /** Adds a key, and waits if the response buffer is full. Returns false if the client has disconnected. */
   async add(kv: KeyParts): Promise<boolean> {
-    const text = jsonText(this.plan.keysOnly ? metadataJson(kv) : keyValueJson(kv));
+    const text = this.plan.keysOnly ? pieceOf(Key, metadataJson(kv)) : pieceOf(Key, keyValueJson(kv));
     this.#text += this.plan.lines ? `${text}\n` : `${this.written > 0 ? "," : ""}${text}`;
     this.written++;
     return this.#text.length < pieceCharacters || this.#flush();
@@ -251,8 +252,8 @@ class ListWriter {
       cursor: place && encodeCursor({ revision: Number(revision), count, ...place }, this.plan.hash),
     };
     this.#text += this.plan.lines
-      ? `${jsonText({ end: true, ...this.#head(), ...more })}\n`
-      : `],${jsonText(more).slice(1)}\n`;
+      ? `${pieceOf(KeyListLine, { end: true, ...this.#head(), ...more })}\n`
+      : `${frameOf(KeyList, { ...this.#head(), keys: streamedItems, ...more }).end}\n`;
     await this.#flush();
   }
 }
@@ -303,7 +304,7 @@ async function listSorted(
   services: ApiServices,
   sortTarget: Target,
   descending: boolean,
-): Promise<Answer> {
+) {
   if (plan.contains !== undefined) {
     throw new Problem(
       "bad-parameter",
@@ -337,8 +338,7 @@ async function listSorted(
   });
   const page = found.kvs.slice(skipped);
   const call = request.call();
-  return {
-    status: 200,
+  return answerInPieces(KeyList, {
     headers: listHeaders(plan, pinned),
     body: async (writer) => {
       const out = new ListWriter(writer, plan, pinned);
@@ -349,7 +349,7 @@ async function listSorted(
       }
       await out.end(found.more ? { lastKey: undefined, skipped: skipped + page.length } : undefined);
     },
-  };
+  });
 }
 
 /** Reads a key's value at the list's revision. Throws if the revision has been compacted, which aborts the list. */
@@ -370,7 +370,7 @@ const deleteQuery = {
   all: flag("Allow deleting an unbounded range."),
 } as const;
 
-export const keysOperations: readonly Operation[] = [
+export const keysOperations = [
   operation({
     id: "listKeys",
     method: "GET",

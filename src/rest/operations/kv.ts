@@ -17,17 +17,10 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
 import { basePath } from "../../api/paths";
-import { type Answer, json, jsonBody, jsonHeaders } from "../../api/http/answer";
+import { type Answer, json } from "../../api/http/answer";
 import { entityTag, matches } from "../../api/http/etag";
 import { keyHeaders, keyValueJson } from "../../api/http/key-json";
-import {
-  jsonAnswer,
-  operation,
-  type Operation,
-  rawOperation,
-  type RestRequest,
-  type TailParameter,
-} from "../operation";
+import { jsonAnswer, operation, rawOperation, type RestRequest, type TailParameter } from "../operation";
 import { decimal, flag, leaseParameter } from "../parameters";
 import { escapeKey, prefixOf } from "../path-advice";
 import { Problem, problemKinds } from "../../api/http/problem";
@@ -206,7 +199,6 @@ function isPlainPut({ query }: PutHttpRequest, { ifMatch, ifNoneMatch }: Conditi
 /** `revision` is that of the put: the key's mod revision, and for a new key also its create revision. */
 function putHeaders(revision: number, version: number, lease: LeaseId): Record<string, string> {
   const headers: Record<string, string> = {
-    ...jsonHeaders,
     etag: entityTag(BigInt(revision)),
     "keelson-revision": String(revision),
     "keelson-mod-revision": String(revision),
@@ -222,7 +214,7 @@ interface Written {
   readonly revision: number;
   readonly version: number;
   readonly after?: KeyValue;
-  readonly prev?: object | null;
+  readonly prev?: ReturnType<typeof keyValueJson> | null;
 }
 
 async function guardedPut(
@@ -245,19 +237,18 @@ async function guardedPut(
   };
 }
 
-function putAnswer({ revision, version, after, prev }: Written, lease: LeaseId, ttl?: bigint): Answer {
+function putAnswer({ revision, version, after, prev }: Written, lease: LeaseId, ttl?: bigint) {
   const created = version === 1;
-  return json(
-    created ? 201 : 200,
-    {
-      revision: String(revision),
-      created,
-      version: String(version),
-      ...(ttl !== undefined && { ...(lease !== 0n && { lease: hex16(lease) }), ttl }),
-      ...(prev !== undefined && { prev }),
-    },
-    after === undefined ? putHeaders(revision, version, lease) : keyHeaders(BigInt(revision), after),
-  );
+  const result = {
+    revision: String(revision),
+    created,
+    version: String(version),
+    ...(ttl !== undefined && { ...(lease !== 0n && { lease: hex16(lease) }), ttl }),
+    ...(prev !== undefined && { prev }),
+  };
+  const headers =
+    after === undefined ? putHeaders(revision, version, lease) : keyHeaders(BigInt(revision), after);
+  return created ? json(201, result, headers) : json(200, result, headers);
 }
 
 async function putWithTtl(
@@ -265,7 +256,7 @@ async function putWithTtl(
   conditions: Conditions,
   ttlSeconds: number,
   services: ApiServices,
-): Promise<Answer> {
+) {
   if (request.query.lease !== undefined || request.query.ignoreLease === true) {
     const other = request.query.lease === undefined ? "ignoreLease" : "lease";
     throw new Problem("bad-parameter", `Specify either ttl or ${other}, not both.`, {
@@ -280,22 +271,17 @@ async function putWithTtl(
   return putAnswer(done.result, done.result.after?.lease ?? done.lease ?? 0n, done.ttlSeconds);
 }
 
-async function put(request: PutHttpRequest, services: ApiServices): Promise<Answer> {
+async function put(request: PutHttpRequest, services: ApiServices) {
   const { lease = 0n, ttl } = request.query;
   const conditions = conditionsOf(request);
   if (ttl !== undefined) return putWithTtl(request, conditions, ttl, services);
   if (!isPlainPut(request, conditions))
     return putAnswer(await guardedPut(request, conditions, lease, services), lease);
   const message = putMessage(request, lease);
-  const { revision, version } = await services.kv.putVersion(message, request.call(KV.method.put));
-  const body = `{"revision":"${revision}","created":${version === 1},"version":"${version}"}\n`;
-  return { status: version === 1 ? 201 : 200, headers: putHeaders(revision, version, lease), body };
+  return putAnswer(await services.kv.putVersion(message, request.call(KV.method.put)), lease);
 }
 
-async function remove(
-  request: RestRequest<unknown, { prev: boolean }, unknown>,
-  { kv }: ApiServices,
-): Promise<Answer> {
+async function remove(request: RestRequest<unknown, { prev: boolean }, unknown>, { kv }: ApiServices) {
   const { prev = false } = request.query;
   const key = request.tail;
   const message = create(DeleteRangeRequestSchema, { key, prevKv: prev });
@@ -310,19 +296,15 @@ async function remove(
   const first = responses[0]?.response;
   const { deleted = 0n, prevKvs = [] } = first?.case === "responseDeleteRange" ? first.value : {};
   const previous = prevKvs[0];
-  return {
-    status: 200,
-    headers: { ...jsonHeaders, "keelson-revision": String(revision) },
-    body: jsonBody({
-      revision,
-      deleted,
-      ...(prev ? { prev: previous === undefined ? null : keyValueJson(previous) } : {}),
-    }),
-  };
+  return json(
+    200,
+    { revision, deleted, ...(prev ? { prev: previous === undefined ? null : keyValueJson(previous) } : {}) },
+    { "keelson-revision": String(revision) },
+  );
 }
 
-function operationsAt(tail: TailParameter, suffix: string, expiring: string): Operation[] {
-  const path = `/kv${suffix}/{key}`;
+function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) {
+  const path = `/kv${suffix}/{key}` as const;
   const target = `/kv${suffix}/${tail.example}`;
   return [
     operation({
@@ -415,7 +397,7 @@ function operationsAt(tail: TailParameter, suffix: string, expiring: string): Op
   ];
 }
 
-export const kvOperations: readonly Operation[] = [
+export const kvOperations = [
   ...operationsAt(plainKey, "", "presence"),
   ...operationsAt(codedKey, "64", "c2Vzc2lvbg"),
 ];

@@ -3,7 +3,7 @@ import { type Static, Type } from "@sinclair/typebox";
 import { faultOfLabelName, labelColors, labelNameLengthMax } from "../../base/domain/cluster-label";
 import { json } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
-import { jsonAnswer, noContent, operation, type Operation } from "../operation";
+import { jsonAnswer, noContent, operation } from "../operation";
 import * as field from "../fields";
 import { named, oneOf } from "../schemas";
 
@@ -13,7 +13,7 @@ export type LabelJson = Static<typeof LabelShape>;
 
 const change = { rules: { permission: "root", learner: "refuse" }, write: "local" } as const;
 
-export const labelOperations: readonly Operation[] = [
+export const labelOperations = [
   operation({
     ...change,
     id: "setLabel",

@@ -18,12 +18,12 @@ import {
   RangeRequest_SortTarget as Target,
 } from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
-import { json, jsonHeaders, jsonText } from "../../api/http/answer";
+import { json, jsonHeaders } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { pacer } from "../../api/pacer";
 import { hex16, int64Max } from "../../base/ids";
 import { queuePrefix } from "../../service/locks/queue";
-import { jsonAnswer, operation, type Operation, type RestRequest } from "../operation";
+import { jsonAnswer, operation, type RestRequest } from "../operation";
 import { leaseSorts } from "../../service/browse/lease-browser";
 import { searchOf } from "./browse";
 import { readRange } from "./keys";
@@ -35,6 +35,7 @@ import { bytesProperties, Decimal, HexId, HexIdIn, named } from "../schemas";
 import { secondsField } from "../seconds";
 import type { ApiServices } from "../../service/services";
 import { keyOfPath } from "../../api/http/raw-target";
+import { answerInPieces, frameOf, pieceOf, streamedItems } from "../json-pieces";
 
 const id = leaseParameter("The lease ID.");
 const ttlField = secondsField(
@@ -53,6 +54,11 @@ const LeaseShape = named("Lease", {
   moreKeys: Type.Boolean(),
 });
 export type LeaseJson = Static<typeof LeaseShape>;
+const LeaseList = named("LeaseList", {
+  leases: Type.Array(LeaseShape),
+  count: Decimal,
+  more: Type.Boolean(),
+});
 const GrantedLease = named("GrantedLease", { id: HexId, ttl: Decimal, revision: Decimal });
 /** A response lists at most this many of a lease's keys. */
 const keysOfLeaseMax = 1_000;
@@ -92,7 +98,7 @@ async function leasesJson(services: ApiServices, ids: readonly bigint[], call: C
     for (const lease of await Promise.all(batch.map((ID) => describe(services, ID, call)))) {
       if (lease === undefined) continue;
       const omitsKeys = characters > leaseListCharactersMax && lease.keys.length > 0;
-      const text = jsonText(omitsKeys ? { ...lease, keys: [], moreKeys: true } : lease);
+      const text = pieceOf(LeaseShape, omitsKeys ? { ...lease, keys: [], moreKeys: true } : lease);
       texts.push(text);
       characters += text.length;
       await pace();
@@ -124,7 +130,7 @@ async function renew(request: AnyRequest, { lease }: ApiServices, ID: bigint): P
   return (await stream.next())?.TTL ?? 0n;
 }
 
-export const leaseOperations: readonly Operation[] = [
+export const leaseOperations = [
   operation({
     id: "grantLease",
     method: "POST",
@@ -188,14 +194,7 @@ export const leaseOperations: readonly Operation[] = [
       order: choice(["asc", "desc"], "The sort order. Default: asc."),
     },
     answers: {
-      200: jsonAnswer(
-        "The leases.",
-        named("LeaseList", {
-          leases: Type.Array(LeaseShape),
-          count: Decimal,
-          more: Type.Boolean(),
-        }),
-      ),
+      200: jsonAnswer("The leases.", LeaseList),
     },
     problems: ["bad-parameter"],
     examples: [{ summary: "List all leases", target: "/leases" }],
@@ -207,8 +206,9 @@ export const leaseOperations: readonly Operation[] = [
         call,
       );
       const leases = await leasesJson(services, ids.slice(offset, offset + limit), call);
-      const body = `{"leases":[${leases.join()}],"count":"${ids.length}","more":${ids.length > offset + limit}}\n`;
-      return { status: 200, headers: jsonHeaders, body };
+      const more = ids.length > offset + limit;
+      const { start, end } = frameOf(LeaseList, { leases: streamedItems, count: String(ids.length), more });
+      return answerInPieces(LeaseList, { headers: jsonHeaders, body: `${start}${leases.join()}${end}\n` });
     },
   }),
   operation({
@@ -280,7 +280,7 @@ const lockName = {
 
 const LockHolder = named("LockHolder", { lease: HexId, fencingRevision: Decimal });
 
-export const lockOperations: readonly Operation[] = [
+export const lockOperations = [
   operation({
     id: "acquireLock",
     endless: true,

@@ -6,8 +6,8 @@ import { Cluster } from "../../proto/gen/etcd/rpc_pb";
 import type { ChangePlan } from "../../service/managed/change-plan";
 import type { Losses } from "../../service/managed/managed";
 import { clusterSizeMax, managedSummaryOf, placeStates } from "../../service/managed/state";
-import { type Answer, json } from "../../api/http/answer";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { json } from "../../api/http/answer";
+import { jsonAnswer, operation } from "../operation";
 import { flag } from "../parameters";
 import * as field from "../fields";
 import { HexId, named, oneOf, orNull, Time } from "../schemas";
@@ -105,7 +105,7 @@ const ChangeShape = named("MemberChangePlan", {
 });
 export type ChangeJson = Static<typeof ChangeShape>;
 
-function changeAnswer(plan: ChangePlan & Losses, dryRun: boolean): Answer {
+function changeAnswer(plan: ChangePlan & Losses, dryRun: boolean) {
   const { size, previousSize, voters, down, isPaused: paused, start, finish } = plan;
   const warnings = [...plan.warnings, ...plan.losses];
   const quorum = majorityOf(voters);
@@ -132,7 +132,7 @@ const memberChange = {
   problems: ["bad-parameter", "conflict"],
 } as const;
 
-function pauseOperation(verb: "pause" | "resume", summary: string, description: string): Operation {
+function pauseOperation(verb: "pause" | "resume", summary: string, description: string) {
   const paused = verb === "pause";
   return operation({
     id: `${verb}Managed`,
@@ -152,7 +152,7 @@ function pauseOperation(verb: "pause" | "resume", summary: string, description: 
   });
 }
 
-export const managedOperations: readonly Operation[] = [
+export const managedOperations = [
   operation({
     id: "getManaged",
     method: "GET",

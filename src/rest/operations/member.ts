@@ -6,7 +6,7 @@ import type { ClusterView } from "../../service/status/cluster-status";
 import type { MemberStatus } from "../../service/status/member-status";
 import { memberReportOf } from "../../service/status/report";
 import { json } from "../../api/http/answer";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
 import { firstMember } from "./cluster";
@@ -51,7 +51,7 @@ const MemberDetailsShape = named("MemberDetails", {
 });
 export type MemberDetailsJson = Static<typeof MemberDetailsShape>;
 
-function detailsOf(status: MemberStatus, { members }: ClusterView): Static<typeof DetailsShape> {
+function detailsOf(status: MemberStatus, { members }: ClusterView) {
   const { logBytes, databaseBytesInUse, memoryBytes, watchers, leaderChanges } = status;
   return {
     term: String(status.term),
@@ -72,7 +72,7 @@ function detailsOf(status: MemberStatus, { members }: ClusterView): Static<typeo
   };
 }
 
-export const getMember: Operation = operation({
+export const getMember = operation({
   id: "getMember",
   method: "GET",
   path: "/members/{id}",

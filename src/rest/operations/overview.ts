@@ -16,7 +16,7 @@ import { verdictKinds } from "../../service/status/verdict";
 import { json } from "../../api/http/answer";
 import { LabelShape } from "./label";
 import { ManagedSummaryShape } from "./managed";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import { flag } from "../parameters";
 import * as field from "../fields";
 import { Decimal, HexId, named, oneOf, orNull, Time } from "../schemas";
@@ -272,7 +272,7 @@ const OverviewShape = named("Overview", {
 });
 export type OverviewJson = Static<typeof OverviewShape>;
 
-export const getOverview: Operation = operation({
+export const getOverview = operation({
   id: "getOverview",
   method: "GET",
   path: "/overview",
@@ -291,11 +291,7 @@ export const getOverview: Operation = operation({
   problems: ["bad-parameter"],
   examples: [{ summary: "Include host details", target: "/overview?machines=true" }],
   async handle(request, services) {
-    const report: OverviewJson = await clusterReport(
-      services,
-      request.call(),
-      request.query.machines === true,
-    );
+    const report = await clusterReport(services, request.call(), request.query.machines === true);
     return json(200, report);
   },
 });

@@ -5,7 +5,7 @@ import { confirmationOf } from "../../service/safeguards/protection";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { jsonAnswer, noContent, operation, type Operation } from "../operation";
+import { jsonAnswer, noContent, operation } from "../operation";
 import * as field from "../fields";
 import { bytesProperties, named } from "../schemas";
 import { codedKey, plainKey } from "./kv";
@@ -41,9 +41,9 @@ const paths = [
     suffix: "64",
     tail: { ...codedKey, name: "prefix", example: "c2FmZS8", description: "The prefix in base64url." },
   },
-];
+] as const;
 
-export const protectionOperations: readonly Operation[] = [
+export const protectionOperations = [
   operation({
     id: "listProtected",
     method: "GET",

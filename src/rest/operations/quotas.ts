@@ -8,7 +8,7 @@ import type { QuotaView } from "../../service/quotas/quotas";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { jsonAnswer, noContent, operation, type Operation, type Read } from "../operation";
+import { jsonAnswer, noContent, operation, type Read } from "../operation";
 import { base64Parameter, either, flag, textParameter } from "../parameters";
 import * as field from "../fields";
 import { bytesProperties, named, oneOf } from "../schemas";
@@ -73,7 +73,7 @@ function targetOf(query: Partial<Read<typeof targetParameters>>): QuotaTarget {
   );
 }
 
-function quotaJson({ target: { kind, name }, throttled, ...rest }: QuotaView): QuotaJson {
+function quotaJson({ target: { kind, name }, throttled, ...rest }: QuotaView) {
   const target = kind === "user" ? { user: name } : byteField("prefix", fromBinaryString(name));
   return { ...target, ...rest, throttled: [...throttled] };
 }
@@ -81,7 +81,7 @@ function quotaJson({ target: { kind, name }, throttled, ...rest }: QuotaView): Q
 const change = { rules: { permission: "root", learner: "refuse" }, write: "local" } as const;
 const target = "/quotas?prefix=/registry/events/";
 
-export const quotaOperations: readonly Operation[] = [
+export const quotaOperations = [
   operation({
     id: "listQuotas",
     method: "GET",

@@ -1,5 +1,5 @@
 /** Operations that copy keys, rename them, or undo their changes. They plan their writes as the console does. */
-import { Type } from "@sinclair/typebox";
+import { type Static, Type } from "@sinclair/typebox";
 import { Gate } from "../../api/gate";
 import { rulesOf } from "../../api/methods";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
@@ -8,14 +8,14 @@ import { txnOf } from "../../service/kv/batches";
 import { fitsOneTransaction, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
 import type { Selection } from "../../bulk/selection";
 import type { ServiceAccess } from "../../bulk/store";
-import { startWriteJob } from "../../bulk/write-job";
+import { startWriteJob, type WriteJobResult } from "../../bulk/write-job";
 import type { WritePlan } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { confirmationOf, confirmedBy } from "../../service/safeguards/protection";
-import { type Answer, json } from "../../api/http/answer";
+import { json } from "../../api/http/answer";
 import { byteField, optionalBytes, requiredBytes, requiredKey } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { bytesProperties, Decimal, named, oneOf } from "../schemas";
 import { searchDescription, searchOf, sidesOf } from "./browse";
@@ -54,6 +54,8 @@ const RewriteResult = named("RewriteResult", {
   ),
 });
 
+export type RewriteResultJson = Static<typeof RewriteResult>;
+
 const limits =
   "Up to 2,000 writes are applied in one transaction, if they fit within --max-request-bytes. Larger " +
   "changes run as a job and are applied in batches; keys that are modified in the meantime are " +
@@ -65,7 +67,7 @@ const rewrite = {
   rules: rulesOf(KV.method.put),
   write: "local",
   headers: confirmHeader,
-  answers: { 200: jsonAnswer("The result.", RewriteResult), 202: acceptedAnswer },
+  answers: { 200: jsonAnswer("The result.", RewriteResult), 202: acceptedAnswer<WriteJobResult>() },
   problems: [
     "bad-parameter",
     "bad-base64",
@@ -78,12 +80,7 @@ const rewrite = {
   ],
 } as const;
 
-async function apply(
-  access: ServiceAccess,
-  prefix: Uint8Array,
-  plan: WritePlan,
-  isDryRun = false,
-): Promise<Answer> {
+async function apply(access: ServiceAccess, prefix: Uint8Array, plan: WritePlan, isDryRun = false) {
   if (plan.forbidden !== undefined) throw refuse("permissionDenied");
   const guards = await guardsOf(access, prefix, plan.writes);
   if (!isDryRun && !new Set(guards).isSubsetOf(confirmedBy(access.call.confirm ?? ""))) {
@@ -104,15 +101,19 @@ async function apply(
       });
     result = { written: writes.length, revision };
   }
-  const { created: added, changed, deleted, same: unchanged, skipped } = plan;
-  const figures = Object.entries({ ...result, added, changed, deleted, unchanged, skipped });
   return json(200, {
-    ...Object.fromEntries(figures.map(([name, figure]) => [name, String(figure)])),
+    written: String(result.written),
+    revision: String(result.revision),
+    added: String(plan.created),
+    changed: String(plan.changed),
+    deleted: String(plan.deleted),
+    unchanged: String(plan.same),
+    skipped: String(plan.skipped),
     atomic,
     rejection: plan.overQuota?.message,
     ...(isDryRun && guards.length > 0 && { confirm: confirmationOf(guards) }),
     firstKeys: plan.first.map(({ key, kind }) => ({
-      type: kind === "new" ? "added" : kind,
+      type: kind === "new" ? ("added" as const) : kind,
       ...byteField("key", key),
     })),
   });
@@ -142,7 +143,7 @@ function selectionOf(body: typeof CopyRequest.static): Selection {
   return { prefix: requiredKey(body), ticked: { keys: [key!], prefixes: [] } };
 }
 
-function copyOperation(verb: "copy" | "rename", summary: string, description: string): Operation {
+function copyOperation(verb: "copy" | "rename", summary: string, description: string) {
   return operation({
     ...rewrite,
     id: `${verb}Keys`,
@@ -227,7 +228,7 @@ const undoChanges = operation({
   },
 });
 
-export const rewriteOperations: readonly Operation[] = [
+export const rewriteOperations = [
   copyOperation("copy", "Copy keys", "Copies the values of a key or prefix, without leases or history."),
   copyOperation(
     "rename",

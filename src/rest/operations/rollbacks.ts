@@ -7,7 +7,7 @@ import { KV, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rollbackSecondsDefault, rollbackSecondsMax } from "../../service/safeguards/rollbacks";
 import { json } from "../../api/http/answer";
 import { byteField, requiredBytes, requiredKey } from "../../api/http/byte-fields";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import { decimal } from "../parameters";
 import * as field from "../fields";
 import { bytesProperties, Decimal, HexIdIn, named } from "../schemas";
@@ -25,7 +25,7 @@ export type RollbacksJson = Static<typeof Rollbacks>;
 const delay = secondsField("seconds", "The time until the rollback. Default: 300.", 1, rollbackSecondsMax);
 const Written = named("RollbackRevision", { revision: Decimal });
 
-function ending(how: "keep" | "roll-back", id: string, summary: string): Operation {
+function ending(how: "keep" | "roll-back", id: string, summary: string) {
   return operation({
     id,
     method: "POST",
@@ -48,7 +48,7 @@ function ending(how: "keep" | "roll-back", id: string, summary: string): Operati
   });
 }
 
-export const rollbackOperations: readonly Operation[] = [
+export const rollbackOperations = [
   operation({
     id: "putWithRollback",
     method: "POST",

@@ -2,9 +2,9 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { stopAnswers } from "../../service/status/stop-verdict";
 import { json } from "../../api/http/answer";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
-import { HexId, named } from "../schemas";
+import { HexId, named, oneOf } from "../schemas";
 import { firstMember, Quorum } from "./cluster";
 import { memberParameter } from "./member-parameter";
 
@@ -13,13 +13,13 @@ const SafeToStop = named("SafeToStop", {
   id: HexId,
   name: Type.String(),
   safe: field.boolean("True only if `answer` is `safe`."),
-  answer: Type.Union(stopAnswers.map((answer) => Type.Literal(answer))),
+  answer: oneOf(stopAnswers),
   message: Type.String(),
   after: Type.Optional(Quorum),
 });
 export type SafeToStopJson = Static<typeof SafeToStop>;
 
-export const getSafeToStop: Operation = operation({
+export const getSafeToStop = operation({
   id: "getSafeToStop",
   method: "GET",
   path: "/members/{id}/safe-to-stop",

@@ -6,7 +6,7 @@ import { type WindowName, windowsMs } from "../../service/status/activity/window
 import { rings, seriesNames } from "../../service/status/series";
 import { json } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { HexId, named, orNull, Time } from "../schemas";
 import { timeParameter, windowParameter } from "../times";
@@ -51,7 +51,7 @@ function rangeOf(
   );
 }
 
-export const getSeries: Operation = operation({
+export const getSeries = operation({
   id: "getSeries",
   method: "GET",
   path: "/series",
@@ -97,6 +97,6 @@ export const getSeries: Operation = operation({
           ),
         })),
       })),
-    } satisfies SeriesJson);
+    });
   },
 });

@@ -22,10 +22,10 @@ import { refuse } from "../../base/errors";
 import { int64Max } from "../../base/ids";
 import { isLargeTxn, sizeOf } from "../../service/kv/encode-txn";
 import type { LargeResponses } from "../../service/kv/large-responses";
-import { type Answer, json, jsonHeaders, jsonText } from "../../api/http/answer";
+import { json, jsonHeaders } from "../../api/http/answer";
 import { optionalBytes, requiredBytes, requiredKey } from "../../api/http/byte-fields";
 import { keyValueJson } from "../../api/http/key-json";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import { confirmHeader } from "./protection";
 import { Problem } from "../../api/http/problem";
 import { keysOfBody, keysProperties, keysRules } from "../ranges";
@@ -41,6 +41,8 @@ import {
   PreviousKey,
   strict,
 } from "../schemas";
+import { answerInPieces, type Frame, frameOf, pieceOf, streamedItems } from "../json-pieces";
+import type { Sendable } from "../response-types";
 
 /**
  * A large response is written in chunks of about `pieceCharacters` characters. After `pieceMs` of work, the writer
@@ -145,6 +147,14 @@ interface TxnJson {
   readonly else?: readonly OperationJson[];
 }
 
+/** The results of all operations except a nested transaction. */
+const SimpleResult = strict({
+  get: Type.Optional(named("GetResult", { keys: Type.Array(Key), count: Decimal, more: Type.Boolean() })),
+  put: Type.Optional(named("TransactionPutResult", { prev: Type.Optional(PreviousKey) })),
+  delete: Type.Optional(
+    named("TransactionDeleteResult", { deleted: Decimal, prev: Type.Optional(Type.Array(Key)) }),
+  ),
+});
 const ResultShape = Type.Recursive(
   (self) =>
     strict({
@@ -152,18 +162,7 @@ const ResultShape = Type.Recursive(
         "True if all conditions were met and `then` was executed. False if `else` was executed.",
       ),
       revision: Type.Optional(Decimal),
-      results: Type.Array(
-        named("OperationResult", {
-          get: Type.Optional(
-            named("GetResult", { keys: Type.Array(Key), count: Decimal, more: Type.Boolean() }),
-          ),
-          put: Type.Optional(named("TransactionPutResult", { prev: Type.Optional(PreviousKey) })),
-          delete: Type.Optional(
-            named("TransactionDeleteResult", { deleted: Decimal, prev: Type.Optional(Type.Array(Key)) }),
-          ),
-          txn: Type.Optional(self),
-        }),
-      ),
+      results: Type.Array(named("OperationResult", { ...SimpleResult.properties, txn: Type.Optional(self) })),
     }),
   { $id: "TransactionResult" },
 );
@@ -251,26 +250,32 @@ function txnOf(json: TxnJson, operationsMax: number): TxnRequest {
   });
 }
 
-const listed = (kvs: readonly KeyValue[]): unknown[] => kvs.map(keyValueJson);
+type OperationResponse = TxnResponse["responses"][number]["response"];
+type OperationRequest = RequestOp["request"] | undefined;
 
 /** Converts a response to JSON. `request` tells whether the client asked for previous values. */
-function resultOf(response: TxnResponse, request: TxnRequest): Record<string, unknown> {
+function resultOf(response: TxnResponse, request: TxnRequest): Sendable<Static<typeof ResultShape>> {
   const branch = response.succeeded ? request.success : request.failure;
   return {
     succeeded: response.succeeded,
-    results: response.responses.map(({ response: answer }, at) => oneResult(answer, branch[at]?.request)),
+    results: response.responses.map(({ response: answer }, at) => {
+      const asked = branch[at]?.request;
+      if (answer.case !== "responseTxn") return simpleResultOf(answer, asked);
+      return { txn: resultOf(answer.value, nestedRequestOf(asked)) };
+    }),
   };
 }
 
-function oneResult(
-  answer: TxnResponse["responses"][number]["response"],
-  asked: RequestOp["request"] | undefined,
-): Record<string, unknown> {
+function nestedRequestOf(asked: OperationRequest): TxnRequest {
+  return asked?.case === "requestTxn" ? asked.value : create(TxnRequestSchema);
+}
+
+function simpleResultOf(answer: OperationResponse, asked: OperationRequest) {
   switch (answer.case) {
-    case "responseRange":
-      return {
-        get: { keys: listed(answer.value.kvs), count: answer.value.count, more: answer.value.more },
-      };
+    case "responseRange": {
+      const { kvs, count, more } = answer.value;
+      return { get: { keys: kvs.map(keyValueJson), count, more } };
+    }
     case "responsePut": {
       const wanted = asked?.case === "requestPut" && asked.value.prevKv;
       const { prevKv } = answer.value;
@@ -278,17 +283,9 @@ function oneResult(
     }
     case "responseDeleteRange": {
       const wanted = asked?.case === "requestDeleteRange" && asked.value.prevKv;
-      return {
-        delete: {
-          deleted: answer.value.deleted,
-          ...(wanted ? { prev: listed(answer.value.prevKvs) } : {}),
-        },
-      };
+      const { deleted, prevKvs } = answer.value;
+      return { delete: { deleted, ...(wanted ? { prev: prevKvs.map(keyValueJson) } : {}) } };
     }
-    case "responseTxn":
-      return {
-        txn: resultOf(answer.value, asked?.case === "requestTxn" ? asked.value : create(TxnRequestSchema)),
-      };
     default:
       return {};
   }
@@ -297,36 +294,37 @@ function oneResult(
 const revisionOf = ({ header }: TxnResponse): bigint => header?.revision ?? 0n;
 
 /** Yields the same JSON as {@link resultOf}, in pieces. Each piece has at most one key-value. */
-function* resultPieces(response: TxnResponse, request: TxnRequest, head: object): Generator<string> {
-  yield `${jsonText({ ...head, succeeded: response.succeeded }).slice(0, -1)},"results":[`;
-  const branch = response.succeeded ? request.success : request.failure;
-  for (const [at, { response: answer }] of response.responses.entries()) {
+function* resultPieces(response: TxnResponse, request: TxnRequest, revision?: bigint): Generator<string> {
+  const { succeeded, responses } = response;
+  const { start, end } = frameOf(ResultShape, { revision, succeeded, results: streamedItems });
+  yield start;
+  const branch = succeeded ? request.success : request.failure;
+  for (const [at, { response: answer }] of responses.entries()) {
     if (at > 0) yield ",";
-    const asked = branch[at]?.request;
-    if (answer.case === "responseRange") {
-      const { kvs, count, more } = answer.value;
-      yield '{"get":{"keys":[';
-      yield* listPieces(kvs);
-      yield `],${jsonText({ count, more }).slice(1)}}`;
-    } else if (answer.case === "responseTxn" && asked?.case === "requestTxn") {
-      yield '{"txn":';
-      yield* resultPieces(answer.value, asked.value, {});
-      yield "}";
-    } else if (
-      answer.case === "responseDeleteRange" &&
-      asked?.case === "requestDeleteRange" &&
-      asked.value.prevKv
-    ) {
-      yield `{"delete":{"deleted":"${answer.value.deleted}","prev":[`;
-      yield* listPieces(answer.value.prevKvs);
-      yield "]}}";
-    } else yield jsonText(oneResult(answer, asked));
+    yield* operationPieces(answer, branch[at]?.request);
   }
-  yield "]}";
+  yield end;
 }
 
-function* listPieces(kvs: readonly KeyValue[]): Generator<string> {
-  for (const [at, kv] of kvs.entries()) yield (at > 0 ? "," : "") + jsonText(keyValueJson(kv));
+function* operationPieces(answer: OperationResponse, asked: OperationRequest): Generator<string> {
+  const wantsDeletedKeys = asked?.case === "requestDeleteRange" && asked.value.prevKv;
+  if (answer.case === "responseRange") {
+    const { kvs, count, more } = answer.value;
+    yield* listPieces(frameOf(SimpleResult, { get: { keys: streamedItems, count, more } }), kvs);
+  } else if (answer.case === "responseDeleteRange" && wantsDeletedKeys) {
+    const { deleted, prevKvs } = answer.value;
+    yield* listPieces(frameOf(SimpleResult, { delete: { deleted, prev: streamedItems } }), prevKvs);
+  } else if (answer.case === "responseTxn") {
+    yield '{"txn":';
+    yield* resultPieces(answer.value, nestedRequestOf(asked));
+    yield "}";
+  } else yield pieceOf(SimpleResult, simpleResultOf(answer, asked));
+}
+
+function* listPieces({ start, end }: Frame, kvs: readonly KeyValue[]): Generator<string> {
+  yield start;
+  for (const [at, kv] of kvs.entries()) yield (at > 0 ? "," : "") + pieceOf(Key, keyValueJson(kv));
+  yield end;
 }
 
 /** About how much memory a decoded key-value takes beside its bytes. */
@@ -338,16 +336,15 @@ function largeAnswer(
   request: TxnRequest,
   large: LargeResponses,
   remote: string | undefined,
-): Answer {
+) {
   const { keys, bytes } = sizeOf(response);
-  return {
-    status: 200,
+  return answerInPieces(ResultShape, {
     headers: jsonHeaders,
     body: (writer) =>
       large.whileUnread(bytes + keys * keyValueObjectBytes, remote, async () => {
         let text = "";
         let sinceMs = performance.now();
-        for (const piece of resultPieces(response, request, { revision: revisionOf(response) })) {
+        for (const piece of resultPieces(response, request, revisionOf(response))) {
           text += piece;
           if (text.length < pieceCharacters) continue;
           if (!writer.write(text)) await writer.drained();
@@ -359,10 +356,10 @@ function largeAnswer(
         }
         writer.write(`${text}\n`);
       }),
-  };
+  });
 }
 
-export const txnOperations: readonly Operation[] = [
+export const txnOperations = [
   operation({
     id: "transact",
     method: "POST",

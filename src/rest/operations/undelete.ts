@@ -8,11 +8,11 @@ import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { pointHint } from "../../base/domain/history-point";
 import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
 import { listedCommandOf } from "../../service/undelete/deletion-list";
-import { type Deletion, namedKeysMax } from "../../service/undelete/report";
+import { type Deletion, namedKeysMax, type UndeleteResult } from "../../service/undelete/report";
 import { defaultSinceMs, type Target } from "../../service/undelete/target";
 import { wantedPointOf } from "../../service/undelete/wanted-point";
 import * as field from "../fields";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import { integer } from "../parameters";
 import { bytesProperties, Decimal, named } from "../schemas";
 import { secondsField } from "../seconds";
@@ -105,7 +105,7 @@ export type DeletedKeysJson = Static<typeof DeletedKeysShape>;
 const timeJson = (timeMs: number | undefined): string | undefined =>
   timeMs === undefined ? undefined : new Date(timeMs).toISOString();
 
-function startJson({ target, revision, timeMs, writer }: Omit<Deletion, "isExact">): Record<string, unknown> {
+function startJson({ target, revision, timeMs, writer }: Omit<Deletion, "isExact">) {
   const { kind, name, apiPrefix } = target;
   return {
     ...(kind === "namespace" ? { namespace: name } : byteField(kind, fromBinaryString(name))),
@@ -116,7 +116,7 @@ function startJson({ target, revision, timeMs, writer }: Omit<Deletion, "isExact
   };
 }
 
-const deletionJson = (deletion: Deletion): object => ({ ...startJson(deletion), exact: deletion.isExact });
+const deletionJson = (deletion: Deletion) => ({ ...startJson(deletion), exact: deletion.isExact });
 
 function targetOf(body: Readonly<Record<string, unknown>> & { readonly namespace?: string }): Target {
   const [key, prefix] = ["key", "prefix"]
@@ -142,7 +142,7 @@ const openedDeletion = {
   given: { id: { operation: "listPreviews", at: ["previews", 0, "id"] } },
 } as const;
 
-export const undeleteOperations: readonly Operation[] = [
+export const undeleteOperations = [
   operation({
     rules,
     id: "listDeletions",
@@ -256,7 +256,10 @@ export const undeleteOperations: readonly Operation[] = [
         ),
       }),
     },
-    answers: { 200: jsonAnswer("The result of a dry run.", PlanShape), 202: acceptedAnswer },
+    answers: {
+      200: jsonAnswer("The result of a dry run.", PlanShape),
+      202: acceptedAnswer<UndeleteResult>(),
+    },
     examples: [
       {
         summary: "Undo the deletion",

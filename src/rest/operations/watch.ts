@@ -21,10 +21,10 @@ import {
 } from "../../proto/gen/etcd/rpc_pb";
 import { isRefusal, type QuotaError, type RefusalName, refusals, refuse } from "../../base/errors";
 import { int64Max } from "../../base/ids";
-import { type Answer, type BodyWriter, jsonText } from "../../api/http/answer";
+import { type Answer, type BodyWriter } from "../../api/http/answer";
 import { keyValueJson, metadataJson } from "../../api/http/key-json";
 import { byteField } from "../../api/http/byte-fields";
-import { operation, type Operation, type Read, type RestRequest } from "../operation";
+import { operation, type Read, type RestRequest } from "../operation";
 import { choice, decimal, flag, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
 import { pacer } from "../../api/pacer";
@@ -35,6 +35,7 @@ import { changeProperties, Decimal, named, PreviousKey } from "../schemas";
 import { secondsParameter } from "../seconds";
 import { pointParameter, revisionAt } from "../times";
 import type { ApiServices } from "../../service/services";
+import { frameOf, pieceOf, streamedItems } from "../json-pieces";
 
 /** A message longer than this is split into several. A single event is never split. */
 const partCharactersMax = 1024 * 1024;
@@ -115,12 +116,17 @@ async function startOf(
     : { revision: whole, partsSeen: Number(found![1]), query: found![2]! };
 }
 
-function eventJson({ type, kv, prevKv }: Event, withPrevious: boolean): Record<string, unknown> {
+function eventJson({ type, kv, prevKv }: Event, withPrevious: boolean) {
   const previous = withPrevious ? { prev: prevKv === undefined ? null : keyValueJson(prevKv) } : {};
   if (type === EventType.DELETE) {
-    return { type: "delete", ...byteField("key", kv!.key), modRevision: kv!.modRevision, ...previous };
+    return {
+      type: "delete" as const,
+      ...byteField("key", kv!.key),
+      modRevision: kv!.modRevision,
+      ...previous,
+    };
   }
-  return { type: "put", ...metadataJson(kv!), ...byteField("value", kv!.value), ...previous };
+  return { type: "put" as const, ...metadataJson(kv!), ...byteField("value", kv!.value), ...previous };
 }
 
 /** Writes messages as lines of JSON or as server-sent events. */
@@ -183,7 +189,7 @@ class RevisionMessages {
   async write({ events, fragment }: WatchResponse): Promise<void> {
     const pause = pacer();
     for (const event of events) {
-      const plain = jsonText(eventJson(event, false));
+      const plain = pieceOf(KeyChange, eventJson(event, false));
       const open = this.#part[0]?.event.kv!.modRevision;
       if (open !== undefined) {
         const isLast = open !== event.kv!.modRevision;
@@ -206,13 +212,14 @@ class RevisionMessages {
     if (revision === this.start.revision && number <= this.start.partsSeen) return;
     const whole = isLast && number === 1;
     const id = whole ? String(revision) : `${revision}.${number}.${this.query}`;
-    const about = whole ? "" : `"part":${number},"last":${isLast},`;
+    const about = whole ? {} : { part: number, last: isLast };
+    const { start, end } = frameOf(WatchMessage, { id, revision, ...about, events: streamedItems });
     const { withPrevious } = this;
     function* pieces(): Generator<string> {
-      yield `{"id":"${id}","revision":"${revision}",${about}"events":[`;
+      yield start;
       for (const [at, { event, plain }] of part.entries())
-        yield `${at === 0 ? "" : ","}${withPrevious ? jsonText(eventJson(event, true)) : plain}`;
-      yield "]}";
+        yield `${at === 0 ? "" : ","}${withPrevious ? pieceOf(KeyChange, eventJson(event, true)) : plain}`;
+      yield end;
     }
     await this.out.messageOf("change", id, pieces());
   }
@@ -335,7 +342,7 @@ async function watch(
             await out.message(
               "compacted",
               undefined,
-              jsonText({ compacted: true, oldestRevision: oldestOf(next) }),
+              pieceOf(WatchMessage, { compacted: true, oldestRevision: oldestOf(next) }),
             );
             return;
           }
@@ -354,8 +361,10 @@ async function watch(
   };
 }
 
+const heartbeatText = pieceOf(WatchMessage, { heartbeat: true });
+
 function progressText(revision: bigint): string {
-  return jsonText({ id: String(revision), progress: revision });
+  return pieceOf(WatchMessage, { id: String(revision), progress: revision });
 }
 
 /**
@@ -374,7 +383,7 @@ class Heartbeats {
     this.#timer = setInterval(() => {
       // If `#due` is still set, the previous progress request got no answer. The watch is then catching up, or waiting
       // for a future revision.
-      if (this.#due && out.stalled === 0) void out.message("heartbeat", undefined, '{"heartbeat":true}');
+      if (this.#due && out.stalled === 0) void out.message("heartbeat", undefined, heartbeatText);
       this.#due = true;
       stream.ask(progressRequest);
     }, intervalMs);
@@ -390,7 +399,7 @@ class Heartbeats {
   }
 }
 
-export const watchOperations: readonly Operation[] = [
+export const watchOperations = [
   operation({
     id: "watch",
     method: "GET",

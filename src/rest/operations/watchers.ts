@@ -1,7 +1,7 @@
 /** REST operations that list the clients watching a key. */
 import { type Static, Type } from "@sinclair/typebox";
 import { json } from "../../api/http/answer";
-import { jsonAnswer, operation, type Operation } from "../operation";
+import { jsonAnswer, operation } from "../operation";
 import * as field from "../fields";
 import { named } from "../schemas";
 import { codedKey, plainKey } from "./kv";
@@ -21,7 +21,7 @@ export const Watchers = named("Watchers", {
 });
 export type WatchersJson = Static<typeof Watchers>;
 
-export const watcherOperations: readonly Operation[] = [
+const paths = [
   {
     suffix: "",
     tail: {
@@ -30,7 +30,9 @@ export const watcherOperations: readonly Operation[] = [
     },
   },
   { suffix: "64", tail: codedKey },
-].map(({ suffix, tail }) =>
+] as const;
+
+export const watcherOperations = paths.map(({ suffix, tail }) =>
   operation({
     id: `listWatchers${suffix}`,
     method: "GET",

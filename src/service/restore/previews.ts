@@ -424,7 +424,12 @@ export class Previews {
    * Starts a job that copies a key or prefix from the snapshot into the store. The job skips keys that were written
    * after `seenRevision`. The default for `seenRevision` is the current revision.
    */
-  async copy(id: string, wish: CopyWish, seenRevision: number | undefined, call: Call): Promise<JobView> {
+  async copy(
+    id: string,
+    wish: CopyWish,
+    seenRevision: number | undefined,
+    call: Call,
+  ): Promise<JobView<CopyResult>> {
     const { member, jobs, kv, restores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await waitIn("consensus", call, member.linearizable());
@@ -516,7 +521,7 @@ export class Previews {
   }
 
   /** Starts a job that replaces the whole store, on all members. */
-  restore(id: string, withUsers: boolean, call: Call): JobView {
+  restore(id: string, withUsers: boolean, call: Call): JobView<Restored> {
     const held = this.#ready(id);
     const { source, origin, facts, keepsAuth } = held.preview;
     if (origin.kind === "history")

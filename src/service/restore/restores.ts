@@ -47,7 +47,7 @@ export class Restores {
   start(
     call: Call,
     prepare: (replace: (path: string, request: RestoreRequest) => Promise<Restored>) => Promise<Restored>,
-  ): JobView {
+  ): JobView<Restored> {
     if (this.jobs.list().some(({ kind, state }) => kind === jobKind && state === "running")) {
       throw new StoreError(GrpcCode.failedPrecondition, "another restore is in progress");
     }

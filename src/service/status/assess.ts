@@ -1,5 +1,5 @@
 /** Derives the conditions and the verdict from what the members have reported. */
-import type { Condition } from "../../base/domain/condition";
+import type { Condition, ListedCondition } from "../../base/domain/condition";
 import { isLoopbackUrl } from "../../base/net/loopback";
 import type { Visibility } from "./activity/visibility";
 import type { ClusterView, ViewFacts } from "./cluster-view";
@@ -29,7 +29,7 @@ function judgedMemberOf({ status, ...member }: MemberView): JudgedMember {
 }
 
 /** `atMs` is when the condition was determined, by the local clock. */
-function listed({ ageMs, forRoot, ...condition }: Condition, atMs: number, isRoot = false): Condition {
+function listed({ ageMs, forRoot, ...condition }: Condition, atMs: number, isRoot = false): ListedCondition {
   return {
     ...condition,
     ...(isRoot && forRoot),
@@ -42,7 +42,7 @@ export function reportedConditions(
   members: readonly MemberView[],
   nowMs: number,
   isRoot: boolean,
-): Condition[] {
+): ListedCondition[] {
   return members
     .filter(isFresh)
     .flatMap(({ id, name, status, ageMs }) =>

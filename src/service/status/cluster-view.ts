@@ -1,7 +1,7 @@
 /** The state of the cluster as one member sees it. */
 import type { ScheduleReport } from "../../backup/health";
 import type { ClusterLabel } from "../../base/domain/cluster-label";
-import type { Condition } from "../../base/domain/condition";
+import type { ListedCondition } from "../../base/domain/condition";
 import type { ManagedState } from "../managed/state";
 import type { Deployment } from "./advice";
 import type { LastBackup } from "./last-backup";
@@ -26,7 +26,7 @@ export interface ClusterView {
   readonly members: readonly MemberView[];
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
-  readonly conditions: readonly Condition[];
+  readonly conditions: readonly ListedCondition[];
   readonly lastBackup: LastBackup | undefined;
   /** Undefined if there is no backup schedule. */
   readonly backupSchedule: ScheduleReport | undefined;

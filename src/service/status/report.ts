@@ -1,6 +1,6 @@
 /** The state of the cluster as JSON. REST returns it, and `conditions/` reads it. */
 import type { ScheduleReport } from "../../backup/health";
-import type { Condition } from "../../base/domain/condition";
+import type { ListedCondition } from "../../base/domain/condition";
 import { isAboutAvailability } from "../../base/domain/condition-table";
 import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "./advice";
@@ -27,7 +27,7 @@ export interface ClusterReport {
   readonly compactedRevision: string | null;
   readonly compactedAt: string | null;
   readonly verdict: Omit<Verdict, "label" | "reasons" | "remedies"> & { label?: string; reasons: string[] };
-  readonly conditions?: Condition[];
+  readonly conditions?: ListedCondition[];
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
   readonly deployment?: Deployment;

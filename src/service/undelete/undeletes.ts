@@ -94,7 +94,7 @@ export class Undeletes {
   }
 
   /** Starts the job that creates the missing keys. It plans again, because the store may have changed since the preview. */
-  async undelete(id: string, call: Call): Promise<JobView> {
+  async undelete(id: string, call: Call): Promise<JobView<UndeleteResult>> {
     const { member, jobs, kv } = this.parts;
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly !== undefined) throw refuse(readOnly);

@@ -26,14 +26,21 @@ export class ListSlots {
    * Calls `prepare` when a slot is free. `exchange` must be canceled when the response is complete or the client has
    * disconnected. That frees the slot, even if the body was never asked for.
    */
-  answer(exchange: Pick<Call, "canceled" | "onCancel">, prepare: () => Promise<Answer>): Promise<Answer> {
+  answer<Prepared extends Answer>(
+    exchange: Pick<Call, "canceled" | "onCancel">,
+    prepare: () => Promise<Prepared>,
+  ): Promise<Prepared> {
     return new Promise((resolve, reject) => {
       const hold = async (): Promise<void> => {
-        const { body, ...head } = await prepare();
-        if (typeof body !== "function") return resolve(body === undefined ? head : { ...head, body });
+        const answer = await prepare();
+        const { body } = answer;
+        if (typeof body !== "function") return resolve(answer);
         await new Promise<void>((release) => {
           exchange.onCancel(release);
-          resolve({ ...head, body: (writer) => body(this.#supervised(writer)).finally(release) });
+          resolve({
+            ...answer,
+            body: (writer: BodyWriter) => body(this.#supervised(writer)).finally(release),
+          });
         });
       };
       this.#gate.pass(hold, exchange).catch(reject);

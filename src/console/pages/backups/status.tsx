@@ -234,7 +234,7 @@ function DestinationFacts({
           </Fact>
         )}
         {notice !== undefined && <Fact label="Series">{series}</Fact>}
-        {archivedUntilMs !== undefined && of.unrestorable !== true && (
+        {archivedUntilMs !== undefined && archivedUntilMs > 0 && of.unrestorable !== true && (
           <Fact label="Log archived">
             <Time atMs={archivedUntilMs} nowMs={nowMs} />
           </Fact>

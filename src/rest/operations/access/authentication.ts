@@ -4,7 +4,7 @@ import { Type } from "@sinclair/typebox";
 import { rulesOf } from "../../../api/methods";
 import { Auth, AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { json } from "../../../api/http/answer";
-import { jsonAnswer, noContent, operation, type Operation } from "../../operation";
+import { jsonAnswer, noContent, operation } from "../../operation";
 import * as field from "../../fields";
 import { Decimal, named } from "../../schemas";
 import { explained } from "./shared";
@@ -38,7 +38,7 @@ const getAuth = operation({
   },
 });
 
-export const authenticationOperations: readonly Operation[] = [
+export const authenticationOperations = [
   getAuth,
   operation({
     id: "enableAuth",

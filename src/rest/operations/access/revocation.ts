@@ -6,14 +6,14 @@ import { Auth } from "../../../proto/gen/etcd/rpc_pb";
 import { remainingAccessKinds } from "../../../service/auth/revocation";
 import { jsonAnswer, operation } from "../../operation";
 import * as field from "../../fields";
-import { named } from "../../schemas";
+import { named, oneOf } from "../../schemas";
 import { explained, nameParameter } from "./shared";
 
 const Revocation = named("Revocation", {
   user: Type.String(),
   remainingAccess: Type.Array(
     named("RemainingAccess", {
-      kind: Type.Union(remainingAccessKinds.map((kind) => Type.Literal(kind))),
+      kind: oneOf(remainingAccessKinds),
       text: Type.String(),
     }),
     { description: "What can still authenticate as the user." },

@@ -21,7 +21,7 @@ import type { UserView } from "../../../service/auth/rights";
 import type { ApiServices } from "../../../service/services";
 import { json } from "../../../api/http/answer";
 import { Problem } from "../../../api/http/problem";
-import { jsonAnswer, noContent, operation, type Operation } from "../../operation";
+import { jsonAnswer, noContent, operation } from "../../operation";
 import { choice } from "../../parameters";
 import { checkNotEmpty, keysOfQuery, keysParameters } from "../../ranges";
 import * as field from "../../fields";
@@ -204,7 +204,7 @@ const userRole = {
   problems: ["bad-parameter", "not-found", "conflict"],
 } as const;
 
-export const userOperations: readonly Operation[] = [
+export const userOperations = [
   operation({
     id: "listUsers",
     method: "GET",

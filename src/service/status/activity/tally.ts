@@ -99,7 +99,10 @@ export class Tally {
   }
 
   /** Adds `count` errors. `of` has their cause and their client. */
-  addErrors(of: Subject & { readonly cause: string }, count: number): void {
+  addErrors(
+    of: Pick<Subject, "client" | "user" | "agent"> & { readonly cause: string },
+    count: number,
+  ): void {
     const row = { ...emptyRow(), requests: count, samples: count, failed: count };
     addRow(rowIn(this.tables.errors, JSON.stringify(of), of), row);
     addRow(rowIn(this.tables.causes, of.cause, { cause: of.cause }), row);
