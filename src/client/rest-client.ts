@@ -76,13 +76,13 @@ export class RestClient {
   ) {}
 
   /** Resolves with any response, also with an error status. Rejects with {@link RestUnreachable}. */
-  async request<Body>(
+  async request(
     method: string,
     path: string,
     /** Sent as JSON, except that bytes are sent unchanged. */
     content?: unknown,
     extras: RequestExtras = {},
-  ): Promise<RestResponse<Body>> {
+  ): Promise<RestResponse<object>> {
     const { timeoutMs, isTimeoutFixed } = this.options;
     const timeout = AbortSignal.timeout(
       isTimeoutFixed ? timeoutMs : Math.max(timeoutMs, extras.timeoutMinMs ?? 0),
@@ -96,7 +96,7 @@ export class RestClient {
   }
 
   /** Streams `content` as the body of a POST request. There is no timeout, because an upload may take hours. */
-  upload<Body>(path: string, content: AsyncIterable<Uint8Array>): Promise<RestResponse<Body>> {
+  upload(path: string, content: AsyncIterable<Uint8Array>): Promise<RestResponse<object>> {
     const pieces = content[Symbol.asyncIterator]();
     const body = new ReadableStream<Uint8Array>({
       async pull(controller) {
@@ -110,17 +110,17 @@ export class RestClient {
     return this.#exchange(path, { "content-type": "application/octet-stream" }, init);
   }
 
-  async #exchange<Body>(
+  async #exchange(
     path: string,
     headers: Readonly<Record<string, string>>,
     init: RequestInit,
-  ): Promise<RestResponse<Body>> {
+  ): Promise<RestResponse<object>> {
     try {
       const response = await this.#fetch(path, headers, init);
       const { ok, status } = response;
       const text = await response.text();
       const parsed = parseJsonObject(text);
-      return { status, text, body: ok ? (parsed as Body) : undefined, problem: ok ? undefined : parsed };
+      return { status, text, body: ok ? parsed : undefined, problem: ok ? undefined : parsed };
     } catch (error) {
       throw new RestUnreachable(this.endpoint, error, init.signal?.aborted === true);
     }

@@ -20,8 +20,8 @@ const rotateCommand = command({
     ...reportFlags,
   },
   async run({ flags }) {
-    const request = { path: "/maintenance/rotate-data-keys", body: { member: flags.member } };
-    const result = await runJob<{ members: string[] }>(await Remote.of(flags), request, {
+    const request = { path: "/maintenance/rotate-data-keys", body: { member: flags.member } } as const;
+    const result = await runJob(await Remote.of(flags), request, {
       what: "the rotation",
       progress: { ...progressOf(flags), unit: undefined, ifStalled: "check keelson status" },
       ifCanceled: "stopped waiting; the members continue to re-encrypt their data",

@@ -19,7 +19,7 @@ export const informalTime = custom("time", (text) => {
 });
 
 /** The REST path whose response is the {@link RevisionJson} of a point in history. */
-export function revisionPath(text: string): string {
+export function revisionPath(text: string): `/revision?${string}` {
   return `/revision?at=${encodeURIComponent(text)}`;
 }
 

@@ -7,12 +7,12 @@ import { Failure } from "./framework/failure";
 import { progressOf, reportFlags } from "./framework/report";
 import { clusterFlags, Remote } from "./inspect/remote";
 import { percent, safe } from "./inspect/screen";
-import { awaitJob } from "./rest-job";
+import { awaitJob, type JobResultOf } from "./rest-job";
 import { getBody, sendRequest } from "./rest-request";
 import { factLines } from "./safeguards/common";
 import { printResult, printTable, timeOf } from "./result";
 
-const pathOf = (id: string): string => `/jobs/${encodeURIComponent(id)}`;
+const pathOf = (id: string): `/jobs/${string}` => `/jobs/${encodeURIComponent(id)}`;
 
 type ListedJob = JobJson & { readonly endpoint: string };
 
@@ -23,7 +23,7 @@ async function listJobs(remote: Remote): Promise<{ jobs: ListedJob[]; errors: st
     remote.options.endpoints.map(async (endpoint) => {
       try {
         const client = remote.clientOf(endpoint);
-        const { jobs } = await getBody<{ jobs: JobJson[] }>(remote, "/jobs", { client });
+        const { jobs } = await getBody(remote, "/jobs", { client });
         return jobs.map((job) => ({ ...job, endpoint }));
       } catch (error) {
         if (!(error instanceof Failure)) throw error;
@@ -74,7 +74,7 @@ async function ownerOf(remote: Remote, id: string): Promise<RestClient> {
   const errors: string[] = [];
   for (const endpoint of remote.options.endpoints) {
     try {
-      const { body, client } = await sendRequest<JobJson>(remote, {
+      const { body, client } = await sendRequest(remote, {
         method: "GET",
         path: pathOf(id),
         client: remote.clientOf(endpoint),
@@ -92,13 +92,10 @@ async function ownerOf(remote: Remote, id: string): Promise<RestClient> {
 }
 
 /** The fields of a result that people need. Each kind of job has only some of them. */
-interface JobResult {
-  readonly written?: number;
-  readonly conflicts?: number;
-  readonly revision?: string;
-  readonly sound?: boolean;
-  readonly problem?: string;
-}
+type JobResult = Partial<
+  Pick<JobResultOf<"/keys/copy">, "written" | "conflicts" | "revision"> &
+    Pick<JobResultOf<"/backups/verify">, "sound" | "problem">
+>;
 
 const waitCommand = command({
   summary: "wait for a job to finish, and show its result",
@@ -137,7 +134,7 @@ const cancelCommand = command({
   flags: clusterFlags,
   async run({ flags, arguments: [id] }) {
     const remote = await Remote.of(flags);
-    const { body } = await sendRequest<JobJson>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "DELETE",
       path: pathOf(id),
       client: await ownerOf(remote, id),

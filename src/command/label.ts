@@ -22,7 +22,7 @@ const showCommand = command({
   flags: clusterFlags,
   async run({ flags }) {
     const remote = await Remote.of(flags);
-    const { body } = await sendRequest<LabelJson>(remote, { method: "GET", path, allowsMissing: true });
+    const { body } = await sendRequest(remote, { method: "GET", path, allowsMissing: true });
     printResult(flags, body ?? null, body === undefined ? "No label is set." : describe(body));
   },
 });
@@ -41,7 +41,7 @@ const setCommand = command({
   async run({ flags, arguments: [name] }) {
     const fault = faultOfLabelName(name);
     if (fault !== undefined) throw new BadUsage(`the name ${fault}`);
-    const { body } = await sendRequest<LabelJson>(await Remote.of(flags), {
+    const { body } = await sendRequest(await Remote.of(flags), {
       method: "PUT",
       path,
       body: { name, color: flags.color },

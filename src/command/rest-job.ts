@@ -6,8 +6,9 @@ import { Failure } from "./framework/failure";
 import { complain } from "./framework/output";
 import { type ProgressOptions, type Report, withProgress } from "./framework/progress";
 import { safe } from "./inspect/screen";
-import { type RestRequest, sendRequest } from "./rest-request";
+import { type RequestOptions, sendRequest } from "./rest-request";
 import type { Remote } from "./inspect/remote";
+import { type PathOf, requestOperation, type ResponseOf } from "./rest-operations";
 
 const firstPollMs = 10;
 const pollMaxMs = 250;
@@ -38,11 +39,7 @@ export async function awaitJob(client: RestClient, id: string, progress: Progres
  * Resolves with the result of the job. `client` must be that of the member that started it. Throws a `Failure` if the
  * job fails or is canceled, or if its outcome is unknown. A job that completes despite Ctrl+C counts as completed.
  */
-export async function followJob<Result>(
-  client: RestClient,
-  id: string,
-  options: JobOptions,
-): Promise<Result> {
+export async function followJob(client: RestClient, id: string, options: JobOptions): Promise<unknown> {
   const { what, ifIncomplete, checkWith } = options;
   const advice = checkWith === undefined ? "" : `; check with ${checkWith}`;
   const interrupt: Interrupt = { exitCode: undefined };
@@ -59,7 +56,7 @@ export async function followJob<Result>(
     if (typeof job === "string") {
       throw new Failure(1, safe(`the outcome of ${what} is unknown: ${client.endpoint}: ${job}${advice}`));
     }
-    if (job.state === "done") return job.result as Result;
+    if (job.state === "done") return job.result;
     const isCanceled = job.state === "canceled";
     const cause = isCanceled
       ? (options.ifCanceled ?? `${what} was canceled`)
@@ -73,18 +70,22 @@ export async function followJob<Result>(
   }
 }
 
+/** The result of the job that a POST request to this path starts. */
+export type JobResultOf<Path> = ResultOf<ResponseOf<"POST", Path>>;
+type ResultOf<Body> = Body extends JobJson<infer Result> ? Result : never;
+
 /** Starts a job with a POST request, and follows it. */
-export async function runJob<Result>(
+export async function runJob<Path extends PathOf<"POST">>(
   remote: Remote,
-  request: Omit<RestRequest, "method">,
+  request: RequestOptions & { readonly path: Path },
   options: JobOptions,
-): Promise<Result> {
-  const { client, body } = await sendRequest<JobJson>(remote, {
+): Promise<JobResultOf<Path>> {
+  const { client, body } = await sendRequest(remote, {
     method: "POST",
     checkWith: options.checkWith,
     ...request,
   });
-  return followJob(client, body!.id, options);
+  return (await followJob(client, (body as JobJson).id, options)) as JobResultOf<Path>;
 }
 
 interface Interrupt {
@@ -104,7 +105,8 @@ async function poll(
     try {
       // Canceling is idempotent, and also returns the job.
       const method = interrupt.exitCode === undefined ? "GET" : "DELETE";
-      const { status, body, problem } = await client.request<JobJson>(
+      const { status, body, problem } = await requestOperation(
+        client,
         method,
         `/jobs/${encodeURIComponent(id)}`,
       );

@@ -11,6 +11,7 @@ import type { ValuesOf } from "../framework/flag";
 import { type remoteFlags, timerDuration } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { loginAdviceOf } from "../login-advice";
+import { requestOperation } from "../rest-operations";
 
 const timeoutBaseMs = 30_000;
 /** The member compares and hashes the passwords one after another. */
@@ -40,7 +41,8 @@ export async function sendSetup(
       : timeoutBaseMs + timeoutPerUserMs * users.length);
   const fallback = token === undefined ? loginFromFile(request.setup, login) : undefined;
   const post = (endpoint: string, authorization: string | undefined) =>
-    new RestClient(endpoint, { authorization, tls, timeoutMs, redirect: "manual" }).request<ApplyJson>(
+    requestOperation(
+      new RestClient(endpoint, { authorization, tls, timeoutMs, redirect: "manual" }),
       "POST",
       "/apply",
       request,

@@ -35,7 +35,7 @@ async function fetchEntries(
     const query = Object.entries({ ...filters, before }).flatMap(([name, value]) =>
       value ? [`${name}=${encodeURIComponent(value.toWellFormed())}`] : [],
     );
-    const page = await getBody<AuditPageJson>(remote, `/audit?${query.join("&")}`);
+    const page = await getBody(remote, `/audit?${query.join("&")}`);
     entries.push(...page.entries);
     for (const name of page.unreachable) unreachable.add(name);
     ({ before } = page);

@@ -1,8 +1,6 @@
 /** The command `keelson backup`, for the scheduled backups of a running cluster. */
-import type { ListingJson } from "../../backup/json";
 import type { Verification } from "../../backup/verify";
 import { countOf } from "../../base/text/format";
-import type { Activity } from "../../service/backups/leader-calls";
 import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
 import { printLines } from "../framework/output";
@@ -28,7 +26,7 @@ const nowCommand = command({
   examples: ["%"],
   flags: { ...clusterFlags, ...reportFlags },
   async run({ flags }) {
-    const result = await runJob<{ backups: Activity[] }>(
+    const result = await runJob(
       await Remote.of(flags),
       { path: "/backups" },
       {
@@ -53,7 +51,7 @@ const listCommand = command({
   flags: clusterFlags,
   async run({ arguments: [destination], flags, say }) {
     const path = withQuery("/backups", { destination });
-    const listing = await getBody<ListingJson>(await Remote.of(flags), path, {
+    const listing = await getBody(await Remote.of(flags), path, {
       timeoutMinMs: destinationTimeoutMs,
     });
     printListing(listing, flags.writeOut, say);
@@ -78,7 +76,7 @@ const verifyCommand = command({
       timeoutMinMs: destinationTimeoutMs,
     };
     const options = { what: "the test restore", progress: progressOf(flags) };
-    const result = await runJob<Verification>(remote, request, options);
+    const result = await runJob(remote, request, options);
     if (flags.writeOut === "json") printResult(flags, result);
     else if (result.revision !== undefined) printLines(verificationLines(result));
     if (!result.sound) throw new Failure(1, safe(result.problem ?? "the test restore failed"));

@@ -1,6 +1,7 @@
 /** What the commands for backups, restores and stored snapshots share. */
 import { flag, matching } from "../framework/flag";
 import { safe } from "../inspect/screen";
+import type { WithQuery } from "../rest-operations";
 
 /** For requests that wait for a backup destination, which may be slow. */
 export const destinationTimeoutMs = 120_000;
@@ -15,12 +16,18 @@ export const seriesFlag = flag(
 
 type QueryValue = string | number | boolean | undefined;
 
-/** Appends the parameters that are defined. */
-export function withQuery(path: string, parameters: Readonly<Record<string, QueryValue>>): string {
-  const pairs = Object.entries(parameters).flatMap(([name, value]) =>
-    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
-  );
-  return pairs.length === 0 ? path : `${path}?${pairs.join("&")}`;
+type QueryParameters = Readonly<Record<string, QueryValue>>;
+
+/** Encodes the parameters that are defined. */
+export function queryTextOf(parameters: QueryParameters): string {
+  return Object.entries(parameters)
+    .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
+    .join("&");
+}
+
+export function withQuery<Path extends string>(path: Path, parameters: QueryParameters): WithQuery<Path> {
+  const query = queryTextOf(parameters);
+  return query === "" ? `${path}` : `${path}?${query}`;
 }
 
 /** Aligned "Label:  value" lines. Undefined values are left out, and the others are escaped. */

@@ -37,7 +37,7 @@ export function scheduleLines(schedule: BackupScheduleJson, withDestinations = t
 }
 
 async function read(remote: Remote): Promise<BackupScheduleJson | undefined> {
-  return (await sendRequest<BackupScheduleJson>(remote, { method: "GET", path, allowsMissing: true })).body;
+  return (await sendRequest(remote, { method: "GET", path, allowsMissing: true })).body;
 }
 
 const showCommand = command({
@@ -105,7 +105,7 @@ const setCommand = command({
     const wanted: Partial<BackupScheduleJson> = { ...before, ...Object.fromEntries(given) };
     if (wanted.when === undefined || wanted.to === undefined)
       throw new BadUsage("a new schedule requires --when and --to");
-    const { body } = await sendRequest<BackupScheduleJson>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "PUT",
       path,
       body: { ...checked(wanted as BackupScheduleJson), ...encryption },

@@ -33,14 +33,14 @@ export const statusCommand = command({
   },
   async run({ flags }) {
     const remote = await Remote.of(flags);
-    const { body: known, client } = await sendRequest<BackupStatusJson>(remote, {
+    const { body: known, client } = await sendRequest(remote, {
       method: "GET",
       path: "/backups/status",
     });
     let status = known!;
     if (flags.noCheck !== true && status.schedule !== undefined && doubtOf(status) === undefined) {
       const path = "/backups/status?check=true";
-      const checking = getBody<BackupStatusJson>(remote, path, {
+      const checking = getBody(remote, path, {
         client,
         timeoutMinMs: destinationTimeoutMs,
       });

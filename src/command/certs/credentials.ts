@@ -21,6 +21,7 @@ import { stableCaBundle } from "./ca-bundle";
 import { clientName, folderPath } from "./certs";
 import { keyMode, type Output, write } from "./files";
 import { refusals } from "../../base/errors";
+import type { ResponseOf } from "../rest-operations";
 
 /** The command is usually run right after the members were started. */
 const formingTimeoutMs = 30_000;
@@ -33,10 +34,7 @@ const rotationNote =
   "note: during a rotation, put the new secret first. It issues the certificates, and keytool imports only its CA. " +
   "Then restart the clients: most read ca.crt only at startup.";
 
-interface UserList {
-  readonly users: readonly { readonly name: string; readonly passwordUnset?: boolean }[];
-  readonly revocations?: readonly { readonly user: string; readonly generation: number }[];
-}
+type UserList = ResponseOf<"GET", "/users">;
 
 interface Written {
   readonly endpoints: readonly string[];
@@ -80,9 +78,7 @@ export const credentialsCommand = command({
       throw new BadUsage("--cluster-secret-file and https endpoints are required");
     // Nothing is written before the cluster has accepted the secret, so a wrong one cannot replace good files.
     const endpoints = offline ? remote.options.endpoints : await clientUrlsOf(remote, say);
-    const known = offline
-      ? undefined
-      : (await sendRequest<UserList>(remote, { method: "GET", path: "/users" })).body;
+    const known = offline ? undefined : (await sendRequest(remote, { method: "GET", path: "/users" })).body;
     const caFile = join(dir, "ca.crt");
     const clients = names.map((name) => ({
       name,
@@ -115,7 +111,7 @@ async function needsPassword(
   say: (line: string) => void,
 ): Promise<boolean> {
   if (root?.passwordUnset !== true) return false;
-  const { errors } = await getBody<{ errors: string[] }>(remote, "/status");
+  const { errors } = await getBody(remote, "/status");
   if (!errors.includes(refusals.standby.text)) return true;
   say(
     "no password was generated, because a standby copies root's from its source; if the source has authentication disabled, pass --reset-password",
@@ -127,7 +123,7 @@ async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promis
   const deadlineMs = performance.now() + formingTimeoutMs;
   for (let attempt = 0; ; attempt++) {
     try {
-      const { members } = await getBody<{ members: { clientUrls: string[] }[] }>(remote, "/members");
+      const { members } = await getBody(remote, "/members");
       const urls = members.map(({ clientUrls }) => clientUrls[0]);
       // A member that has just started may not have published its URL yet. One that is down may never do so.
       if (!urls.includes(undefined) || attempt >= 8) return urls.filter((url) => url !== undefined);

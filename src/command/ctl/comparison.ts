@@ -52,7 +52,8 @@ export async function* keysOfMoment(
 ): AsyncGenerator<Pair> {
   const rest = await restClientOf(session);
   const prefix = bytesOf(name);
-  const path = `/moments/${encodeURIComponent(moment)}/keys?prefix64=${prefix.toString("base64url")}&limit=${isPrefix ? 1000 : 1}`;
+  const path =
+    `/moments/${encodeURIComponent(moment)}/keys?prefix64=${prefix.toString("base64url")}&limit=${isPrefix ? 1000 : 1}` as const;
   let cursor: string | undefined = "";
   while (cursor !== undefined) {
     const page: MomentKeysJson = await getJson(

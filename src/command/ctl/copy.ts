@@ -13,6 +13,7 @@ import { restClientOf } from "./rest";
 import { matcherOf } from "./search";
 import type { Session } from "./session";
 import { applyAll, checkProtection, readAll, showDryRun } from "./steps";
+import { requestOperation } from "../rest-operations";
 
 type Verb = "copy" | "rename";
 
@@ -40,7 +41,7 @@ async function writesOf(
 /** Throws if a quota would stop the writes halfway. They proceed if the server, such as etcd, gives no forecast. */
 async function checkQuotas(session: Session, verb: Verb, from: string, to: string): Promise<void> {
   const { line } = session;
-  const request = (await restClientOf(session)).request<{ rejection?: string }>("POST", `/keys/${verb}`, {
+  const request = requestOperation(await restClientOf(session), "POST", `/keys/${verb}`, {
     [line.isOn("prefix") ? "prefix64" : "key64"]: base64Of(from),
     to64: base64Of(to),
     search: line.given("find"),
@@ -49,8 +50,8 @@ async function checkQuotas(session: Session, verb: Verb, from: string, to: strin
     overwrite: line.isOn("overwrite"),
     dryRun: true,
   });
-  const rejection = (await request.catch(() => undefined))?.body?.rejection;
-  if (rejection !== undefined) throw new Error(rejection);
+  const forecast = (await request.catch(() => undefined))?.body;
+  if (forecast !== undefined && "rejection" in forecast) throw new Error(forecast.rejection);
 }
 
 async function transfer(session: Session, verb: Verb): Promise<void> {

@@ -1,6 +1,5 @@
 /** Resolves a time or a moment's name to a revision. That requires Keelson's REST API; etcd has only revisions. */
 import { parseHistoryPoint, pointHint } from "../../base/domain/history-point";
-import type { RevisionJson } from "../../rest/operations/revision";
 import { Failure } from "../framework/failure";
 import { complain } from "../framework/output";
 import { describePoint, revisionPath } from "../history-point";
@@ -25,7 +24,7 @@ export async function pointAt(session: RestSession, text: string, source: string
     throw badArguments(`${source}: ${JSON.stringify(text)} is not ${pointHint}`);
   if (point.kind === "revision") return { revision: BigInt(point.revision) };
   const unsupported = "times and moment names require Keelson 0.3.0 or later; specify a revision number";
-  const body = await requestJson<RevisionJson>(
+  const body = await requestJson(
     await restClientOf(session),
     { method: "GET", path: revisionPath(text) },
     source,

@@ -13,6 +13,8 @@ import { yamlOf } from "./kubernetes";
 import { restClientOf } from "./rest";
 import type { Session } from "./session";
 import { decodesObjects, differenceLines } from "./value-diff";
+import { requestOperation } from "../rest-operations";
+import type { WriterJson } from "../../rest/operations/history";
 
 const pageVersions = 1000;
 const progressMs = 50;
@@ -21,7 +23,7 @@ interface Version {
   readonly revision: bigint;
   readonly type: string;
   readonly time?: string | undefined;
-  readonly writer?: Readonly<Record<string, string>> | undefined;
+  readonly writer?: WriterJson | undefined;
   readonly value: Uint8Array | undefined;
 }
 
@@ -29,15 +31,6 @@ interface Bounds {
   readonly limit: number;
   /** The newest revision to list. */
   readonly until: bigint | undefined;
-}
-
-interface RestPage {
-  readonly versions: readonly (Pick<Version, "type" | "time" | "writer"> & {
-    readonly modRevision: string;
-    readonly value?: string;
-    readonly value64?: string;
-  })[];
-  readonly before?: string;
 }
 
 /**
@@ -48,8 +41,9 @@ async function askRest(rest: RestClient, key: Buffer, { limit, until }: Bounds):
   const versions: Version[] = [];
   let before = until === undefined ? undefined : String(until + 1n);
   do {
-    const path = `/history64/${key.toString("base64url")}?limit=${Math.min(limit - versions.length, pageVersions)}${before === undefined ? "" : `&before=${before}`}`;
-    const { status, body: page } = await rest.request<RestPage>("GET", path);
+    const path =
+      `/history64/${key.toString("base64url")}?limit=${Math.min(limit - versions.length, pageVersions)}${before === undefined ? "" : `&before=${before}`}` as const;
+    const { status, body: page } = await requestOperation(rest, "GET", path);
     if (page === undefined) throw new Error(`HTTP status ${status}`);
     for (const { modRevision, type, time, writer, ...json } of page.versions) {
       versions.push({
@@ -101,8 +95,8 @@ async function replay(session: Session, key: Buffer, bounds: Bounds, startRevisi
   return versions.toReversed();
 }
 
-const writerOf = (writer: Version["writer"] = {}): string =>
-  withSubject(writer["user"] ?? "", writer["subject"]) || writer["by"] || writer["address"] || "";
+const writerOf = ({ user = "", subject, by, address }: Partial<WriterJson> = {}): string =>
+  withSubject(user, subject) || by || address || "";
 
 /** Prints each version as the difference from the one before it. A version without a predecessor is printed whole. */
 async function printObjects(session: Session, versions: readonly Version[]): Promise<void> {

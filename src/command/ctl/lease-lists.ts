@@ -1,11 +1,11 @@
 /** `lease list --detail` and `lock --list`. Both use Keelson's REST API, which lists only what the user may read. */
 import { countOf, secondsText } from "../../base/text/format";
-import type { LeaseJson } from "../../rest/operations/leases";
 import type { LockListJson } from "../../rest/operations/lock-list";
 import { complain } from "../framework/output";
 import { bytesIn } from "../json-bytes";
 import { getJson, restOnlyClientOf } from "./rest";
 import type { Session } from "./session";
+import type { WithQuery } from "../rest-operations";
 
 const pageLeases = 1000;
 
@@ -18,11 +18,7 @@ export async function leaseDetails(session: Session): Promise<void> {
   if (line.text("sort") !== "") query.set("sort", line.text("sort"));
   if (line.isOn("descending")) query.set("order", "desc");
   // One request only: the order changes while leases are renewed, so pages could skip or repeat leases.
-  const list = await getJson<{ leases: LeaseJson[]; count: string; more: boolean }>(
-    rest,
-    `/leases?${query}`,
-    "lease list",
-  );
+  const list = await getJson(rest, `/leases?${query}`, "lease list");
   const rows = list.leases.map(({ id, remaining, grantedTtl, keys, moreKeys }) => [
     id,
     secondsText(Number(remaining)),
@@ -42,7 +38,7 @@ export async function listLocks(session: Session): Promise<void> {
   session.requireFormat("simple", "table", "json");
   const rest = await restOnlyClientOf(session);
   const locks: LockListJson["locks"] = [];
-  for (let path: string | undefined = "/locks"; path !== undefined;) {
+  for (let path: WithQuery<"/locks"> | undefined = "/locks"; path !== undefined;) {
     const page: LockListJson = await getJson(rest, path, "--list");
     locks.push(...page.locks);
     path = page.cursor === undefined ? undefined : `/locks?cursor=${page.cursor}`;

@@ -1,7 +1,5 @@
 /** The warning of `member remove` in a managed cluster, which repairs a removed member instead of keeping it out. */
 import { membersCalled } from "../../base/domain/member-names";
-import type { MemberListJson } from "../../rest/operations/cluster";
-import type { ManagedJson } from "../../rest/operations/managed";
 import { keepOutCommand, rejoinText } from "../../service/managed/rejoin";
 import { safe } from "../inspect/screen";
 import { getJson, restOnlyClientOf } from "./rest";
@@ -20,7 +18,7 @@ export async function rejoinWarning(session: Session, text: string): Promise<str
 
 async function managedMembers(session: Session) {
   const rest = await restOnlyClientOf(session);
-  if (!(await getJson<ManagedJson>(rest, "/managed", "member remove")).managed) return undefined;
-  const { members } = await getJson<MemberListJson>(rest, "/members?serializable=true", "member remove");
+  if (!(await getJson(rest, "/managed", "member remove")).managed) return undefined;
+  const { members } = await getJson(rest, "/members?serializable=true", "member remove");
   return members.map(({ id, name }) => ({ ID: BigInt(`0x${id}`), name }));
 }

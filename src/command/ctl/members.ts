@@ -10,6 +10,7 @@ import { parseInteger, quote } from "../framework/go-text";
 import { isSerializable } from "./keys";
 import { fieldLines } from "./printer";
 import { type Session, warn } from "./session";
+import type { MembershipRequest } from "./membership-preview";
 
 /**
  * Finds a member by ID or else by name; a name such as "db1" is valid hexadecimal too. Under the name etcdctl, only IDs
@@ -34,7 +35,13 @@ function findMember(members: readonly Pick<Member, "ID" | "name">[], text: strin
 }
 
 /** Previews a change of the member that `text` specifies. `suffix` follows the member's REST path. */
-async function previewChange(session: Session, text: string, method: string, suffix = "", body?: object) {
+async function previewChange(
+  session: Session,
+  text: string,
+  method: MembershipRequest["method"],
+  suffix: "" | "/promote" | "/lead" = "",
+  body?: object,
+) {
   const { previewMembership } = await import("./membership-preview");
   await previewMembership(session, (members) => {
     const id = findMember(members, text);

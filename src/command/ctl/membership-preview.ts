@@ -1,5 +1,5 @@
 /** `--dry-run` of the commands that change the membership. The member computes the preview, as for the console. */
-import type { MemberListJson, MembershipPreviewJson } from "../../rest/operations/cluster";
+import type { MembershipPreviewJson } from "../../rest/operations/cluster";
 import { Failure } from "../framework/failure";
 import { exit } from "./failure";
 import { getJson, type JsonRequest, requestJson, restOnlyClientOf } from "./rest";
@@ -15,21 +15,24 @@ const figures: Readonly<Record<string, (quorum: Quorum) => number | string>> = {
   "Failures tolerated": ({ spare }) => (spare < 0 ? "no quorum" : spare),
 };
 
+/** A request that changes the membership. */
+export type MembershipRequest = JsonRequest<"POST" | "PUT" | "DELETE", "/members" | `/members/${string}`>;
+
 /** Prints the preview of the request that `requestOf` returns. Fails if the change would be rejected. */
 export async function previewMembership(
   session: Session,
-  requestOf: (members: readonly { readonly ID: bigint; readonly name: string }[]) => JsonRequest,
+  requestOf: (members: readonly { readonly ID: bigint; readonly name: string }[]) => MembershipRequest,
 ): Promise<void> {
   session.requireFormat("simple", "json");
   const rest = await restOnlyClientOf(session);
   // A serializable read, because the preview is also needed when there is no quorum.
-  const { members } = await getJson<MemberListJson>(rest, "/members?serializable=true", "--dry-run");
+  const { members } = await getJson(rest, "/members?serializable=true", "--dry-run");
   const request = requestOf(members.map(({ id, name }) => ({ ID: BigInt(`0x${id}`), name })));
-  const preview = await requestJson<MembershipPreviewJson>(
+  const preview = (await requestJson(
     rest,
     { ...request, path: `${request.path}?dryRun=true` },
     "--dry-run",
-  );
+  )) as MembershipPreviewJson;
   const { before, after, needed, problems, refusal } = preview;
   const names = needed.map((id) => members.find((member) => member.id === id)?.name || id).sort();
   const lines = [

@@ -8,6 +8,7 @@ import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
 import { exit } from "./failure";
 import { loginAdviceOf } from "../login-advice";
+import { type Method, type PathOf, requestOperation, type ResponseOf } from "../rest-operations";
 
 /** The part of a `Session` that is needed here. */
 export interface RestSession {
@@ -41,13 +42,17 @@ function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: 
   });
 }
 
-export function getJson<Body>(rest: RestClient, path: string, source: string): Promise<Body> {
+export function getJson<Path extends PathOf<"GET">>(
+  rest: RestClient,
+  path: Path,
+  source: string,
+): Promise<ResponseOf<"GET", Path>> {
   return requestJson(rest, { method: "GET", path }, source);
 }
 
-export interface JsonRequest {
-  readonly method: string;
-  readonly path: string;
+export interface JsonRequest<Verb extends Method, Path> {
+  readonly method: Verb;
+  readonly path: Path;
   readonly body?: object | undefined;
 }
 
@@ -55,21 +60,24 @@ export interface JsonRequest {
  * Error messages start with `source`, the flag or argument that caused the request. `unsupported` is the message to use
  * if the server has no such operation.
  */
-export async function requestJson<Body>(
+export async function requestJson<Verb extends Method, Path extends PathOf<Verb>>(
   rest: RestClient,
-  request: JsonRequest,
+  request: JsonRequest<Verb, Path>,
   source: string,
   unsupported = "requires Keelson 0.3.0 or later",
-): Promise<Body> {
-  const { status, body, problem } = await rest
-    .request<Body>(request.method, request.path, request.body)
-    .catch((error: unknown) => {
-      if (!(error instanceof RestUnreachable) || error.wasAborted || !error.mayHaveArrived) throw error;
-      const hint =
-        "this command requires the REST API; if the member uses --listen-client-http-urls, the API is " +
-        "served only on those URLs";
-      throw new Failure(exit.error, safe(`${source}: ${error.message}; ${hint}`));
-    });
+): Promise<ResponseOf<Verb, Path>> {
+  const { status, body, problem } = await requestOperation(
+    rest,
+    request.method,
+    request.path,
+    request.body,
+  ).catch((error: unknown) => {
+    if (!(error instanceof RestUnreachable) || error.wasAborted || !error.mayHaveArrived) throw error;
+    const hint =
+      "this command requires the REST API; if the member uses --listen-client-http-urls, the API is " +
+      "served only on those URLs";
+    throw new Failure(exit.error, safe(`${source}: ${error.message}; ${hint}`));
+  });
   if (body !== undefined) return body;
   const fix = loginAdviceOf({ status, problem }) ?? problem?.fix;
   const reason =

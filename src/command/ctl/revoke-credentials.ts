@@ -1,5 +1,4 @@
 /** The command `user revoke-credentials`. etcd's API has no such call, so it uses REST. */
-import type { Revocation } from "../../service/auth/revocation";
 import { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
@@ -20,8 +19,8 @@ export async function revokeCredentials(session: Session): Promise<void> {
     session.line.durationMs("command-timeout"),
     true,
   );
-  const path = `/users/${encodeURIComponent(name)}/revoke-credentials`;
-  const { body } = await sendRequest<Revocation>(remote, { method: "POST", path, since: "0.5.0" });
+  const path = `/users/${encodeURIComponent(name)}/revoke-credentials` as const;
+  const { body } = await sendRequest(remote, { method: "POST", path, since: "0.5.0" });
   const { remainingAccess, backupText } = body!;
   const lines = [
     `Credentials of user ${name} revoked: login tokens, sessions, open streams, and certificates from the cluster secret`,

@@ -15,6 +15,7 @@ import type { Point } from "./history-point";
 import { requestJson, restClientOf } from "./rest";
 import type { Session } from "./session";
 import { applyAll, checkProtection, confirmWrites, readAll, showDryRun } from "./steps";
+import type { RewriteResultJson } from "../../rest/operations/rewrites";
 
 /** The exit code if keys were skipped, as in `keelson restore`. */
 const skippedExitCode = 3;
@@ -41,12 +42,14 @@ export async function undoOnMember(
 ): Promise<bigint | undefined> {
   const key64 = Buffer.from(key).toString("base64");
   const [from, to] = points.map(({ moment, revision }) => moment ?? String(revision));
-  const { written, revision } = await requestJson<{ written: string; revision: string }>(
+  const response = await requestJson(
     await restClientOf(session),
     { method: "POST", path: "/keys/undo", body: { prefix64: key64, keys: [{ key64 }], from, to } },
     `${done}restoring the large value of ${quote(key)}`,
     "it exceeds the request limit; increase --max-request-bytes",
   );
+  // A single key is always written at once, never by a job.
+  const { written, revision } = response as RewriteResultJson;
   return written === "1" ? BigInt(revision) : undefined;
 }
 

@@ -7,6 +7,7 @@ import { badArguments, exit, failsWith } from "./failure";
 import { restClientOf } from "./rest";
 import { showRole } from "./roles";
 import { type Session, warn } from "./session";
+import { requestOperation } from "../rest-operations";
 
 function userOf(session: Session): string {
   return session.exactly(1, `${session.line.path.join(" ")} command requires user name as its argument`)[0];
@@ -40,9 +41,7 @@ export async function add(session: Session): Promise<void> {
   if (session.isLink) return;
   // The user exists now, so a server without the REST API must not fail the command.
   const warning = await restClientOf(session)
-    .then((rest) =>
-      rest.request<{ issuerRules?: string[] }>("GET", `/users/${encodeURIComponent(request.name)}`),
-    )
+    .then((rest) => requestOperation(rest, "GET", `/users/${encodeURIComponent(request.name)}`))
     .then(({ body }) => inheritedRulesWarning(body?.issuerRules))
     .catch(() => undefined);
   if (warning !== undefined) warn(warning);

@@ -1,6 +1,5 @@
 /** `watch --list`: the clients that a change of a key would notify. */
 import { countOf, plural } from "../../base/text/format";
-import type { WatchersJson } from "../../rest/operations/watchers";
 import { base64Of } from "../framework/byte-text";
 import { complain } from "../framework/output";
 import { safe } from "../inspect/screen";
@@ -13,8 +12,8 @@ export async function listWatchers(session: Session): Promise<void> {
   const [key] = session.exactly(1, problem);
   if (key === "") throw badArguments(problem);
   session.requireFormat("simple", "table", "json");
-  const path = `/watchers64/${base64Of(key)}`;
-  const found = await getJson<WatchersJson>(await restOnlyClientOf(session), path, "--list");
+  const path = `/watchers64/${base64Of(key)}` as const;
+  const found = await getJson(await restOnlyClientOf(session), path, "--list");
   const rows = found.clients.map(({ address, user, member, watches }) =>
     [address, user, member, countOf(watches)].map(safe),
   );

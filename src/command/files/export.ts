@@ -7,8 +7,7 @@ import { exportFormats, importFileBytesMax, importKeysMax } from "../../bulk/fil
 import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean, oneOf } from "../../config/flag-types";
-import type { RevisionJson } from "../../rest/operations/revision";
-import { withQuery } from "../backup/common";
+import { queryTextOf } from "../backup/common";
 import { prefixQuery } from "../framework/byte-text";
 import { command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
@@ -22,6 +21,7 @@ import { safe } from "../inspect/screen";
 import { getBody, sendRequest } from "../rest-request";
 import { printResult } from "../result";
 import { PartialFile } from "../snapshot/partial-file";
+import type { ResponseOf } from "../rest-operations";
 
 const idleTimeoutMs = 60_000;
 /** Extensions of formats that cannot be exported. Such a file name would be misleading. */
@@ -86,20 +86,22 @@ export const exportCommand = command({
       (isJson && output === undefined ? "json" : "ndjson");
     using target = output === undefined ? undefined : createFile(output);
     const remote = await Remote.of(flags);
-    const range = withQuery("", prefixQuery(prefix)) + search;
-    const point =
-      flags.at === undefined ? undefined : await getBody<RevisionJson>(remote, revisionPath(flags.at));
+    const range = `?${queryTextOf(prefixQuery(prefix))}${search}` as const;
+    const point = flags.at === undefined ? undefined : await getBody(remote, revisionPath(flags.at));
     const at = point === undefined ? "" : `&revision=${point.revision}`;
     const moment = point?.compacted ? point.moment : undefined;
     const counting =
-      search === "" ? `/keys${range}${at}&countOnly=true` : `/keys/search${range}${at}&limit=1`;
+      search === ""
+        ? (`/keys${range}${at}&countOnly=true` as const)
+        : (`/keys/search${range}${at}&limit=1` as const);
     // Counting first selects a member that responds. The keys of a compacted moment cannot be counted in advance.
-    const { body, client } = await sendRequest<{ revision: string; count?: string }>(remote, {
+    const { body, client } = await sendRequest(remote, {
       method: "GET",
       path: moment ? revisionPath(moment) : counting,
       ...(search !== "" && { timeoutMinMs: idleTimeoutMs }),
     });
-    const [revision, total] = [point?.revision ?? body!.revision, Number(body!.count ?? 0)];
+    const revision = point?.revision ?? body!.revision;
+    const total = keyCountIn(body!);
     const path = `/export${range}&${moment ? `time=${encodeURIComponent(moment)}` : `revision=${revision}`}&format=${format}`;
     const progress = progressOf(
       { ...flags, noProgress: flags.noProgress || (target === undefined && isTerminal(1)) },
@@ -134,6 +136,11 @@ export const exportCommand = command({
     else if (flags.at !== undefined && !isJson) complain(safe(`${summary}.`));
   },
 });
+
+/** Zero if the response has no count, as for a moment. */
+function keyCountIn(body: ResponseOf<"GET", "/keys" | "/keys/search" | "/revision">): number {
+  return "count" in body ? Number(body.count ?? 0) : 0;
+}
 
 /** The query parameters of a search, with a leading "&". Empty without `--find`. */
 function searchQueryOf({

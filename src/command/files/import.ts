@@ -77,7 +77,7 @@ export const importCommand = command({
     const limit = flags.limit ?? (flags.yes && !flags.dryRun ? 0 : undefined);
     const send = async (step: { dryRun?: true; unchangedSince?: string }) => {
       const all = { name: basename(path), ...scope, overwrite, format, encoding, indexLists, limit, ...step };
-      const request = sendRequest<ImportJson>(remote, {
+      const request = sendRequest(remote, {
         method: "POST",
         path: withQuery("/import", all),
         body: file,
@@ -110,13 +110,13 @@ export const importCommand = command({
     const job: WriteJobResult =
       plan.job === undefined
         ? { written: 0, conflicts: 0, firstConflicts: [], revision: plan.revision }
-        : await followJob(client, plan.job, {
+        : ((await followJob(client, plan.job, {
             what: "the import",
             progress: progressOf(flags, "keys"),
             ifIncomplete:
               "keys that were already written remain, and running the command again imports the rest",
             checkWith: "--dry-run",
-          });
+          })) as WriteJobResult);
     const conflicts = plan.conflicts + job.conflicts;
     printResult(
       flags,

@@ -1,6 +1,11 @@
 /** Asks the REST API of a cluster, at whichever endpoint answers. */
 import type { ClientOptions } from "../../client/grpc-client";
-import { RestClient, type RestResponse, type RestUnreachable } from "../../client/rest-client";
+import {
+  type RequestExtras,
+  RestClient,
+  type RestResponse,
+  type RestUnreachable,
+} from "../../client/rest-client";
 import { messageOf, notServingText } from "../../base/errors";
 import { joinSentences } from "../../base/text/sentences";
 import type { OverviewJson } from "../../rest/operations/overview";
@@ -23,6 +28,14 @@ import { complain } from "../framework/output";
 import { exitCodes, formFlag } from "./conventions";
 import { milliseconds } from "./screen";
 import { writeOutFlag } from "../framework/report";
+import {
+  type Method,
+  type PathOf,
+  type Query,
+  requestOperation,
+  type ResponseOf,
+  type WithQuery,
+} from "../rest-operations";
 
 /** A duration that fits a timer. */
 export const timerDuration = positiveDuration(2 ** 31 - 1);
@@ -37,6 +50,9 @@ export const remoteFlags = {
 
 /** The flags of a command that sends REST requests, and prints text or JSON. */
 export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
+
+/** The responses at these paths have a list of members, by which a Keelson endpoint is recognized. */
+type MembersPath = WithQuery<"/overview" | "/activity">;
 
 export interface OverviewWithProblems {
   readonly overview: OverviewJson;
@@ -78,10 +94,10 @@ export class Remote {
    * Queries all endpoints. Prefers the answers of members that can write, since others may be partitioned. Of those, the
    * worst verdict wins, because an older release checks less.
    */
-  async survey(query = ""): Promise<OverviewWithProblems> {
+  async survey(query: Query = ""): Promise<OverviewWithProblems> {
     const { endpoints } = this.options;
     const results = await Promise.allSettled(
-      endpoints.map((endpoint) => this.#ask<OverviewJson>(endpoint, `/overview${query}`)),
+      endpoints.map((endpoint) => this.#ask(endpoint, `/overview${query}`)),
     );
     const views = results.map((result) => (result.status === "fulfilled" ? result.value : undefined));
     const failures = results.flatMap((result) =>
@@ -105,12 +121,12 @@ export class Remote {
   }
 
   /** Tries the endpoints in turn, starting with the one that answered the previous request. */
-  async get<Answer>(path: string): Promise<Answer> {
+  async get<Path extends MembersPath>(path: Path): Promise<ResponseOf<"GET", Path>> {
     const failures: Failure[] = [];
     const { endpoints } = this.options;
     for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
       try {
-        const answer = await this.#ask<Answer>(endpoint, path);
+        const answer = await this.#ask(endpoint, path);
         this.#preferred = endpoint;
         return answer;
       } catch (error) {
@@ -132,24 +148,27 @@ export class Remote {
   }
 
   /** Like {@link RestClient.request}, but the problem of a waiting member has its cause, if that is available. */
-  async request<Body>(
+  async request<Verb extends Method, Path extends PathOf<Verb>>(
     client: RestClient,
-    ...request: Parameters<RestClient["request"]>
-  ): Promise<RestResponse<Body>> {
-    const response = await client.request<Body>(...request);
+    method: Verb,
+    path: Path,
+    content?: unknown,
+    extras?: RequestExtras,
+  ): Promise<RestResponse<ResponseOf<Verb, Path>>> {
+    const response = await requestOperation(client, method, path, content, extras);
     if (!String(response.problem?.detail).startsWith(notServingText)) return response;
     const detail = await this.#causeAt(client.endpoint).catch(messageOf);
     return detail === undefined ? response : { ...response, problem: { ...response.problem, detail } };
   }
 
-  async #ask<Answer>(endpoint: string, path: string): Promise<Answer> {
-    const response = await this.request<{ members?: unknown }>(this.clientOf(endpoint), "GET", path).catch(
+  async #ask<Path extends MembersPath>(endpoint: string, path: Path): Promise<ResponseOf<"GET", Path>> {
+    const response = await this.request(this.clientOf(endpoint), "GET", path).catch(
       (error: RestUnreachable) => {
         const reason = error.wasAborted ? `no response within ${milliseconds(this.timeoutMs)}` : error.reason;
         throw new Failure(exitCodes.down, `${endpoint}: ${reason}`);
       },
     );
-    if (Array.isArray(response.body?.members)) return response.body as Answer;
+    if (Array.isArray(Object(response.body).members)) return response.body!;
     throw new Failure(exitCodes.attention, `${endpoint}: ${refusalOf(response)}`);
   }
 

@@ -36,9 +36,9 @@ export async function askSafeToStop(remote: Remote, name: string): Promise<StopA
 
 /** Resolves with the answer, or with the reason why there is none. */
 async function ask(remote: Remote, endpoint: string, name: string): Promise<SafeToStopJson | string> {
-  const path = `/members/${encodeURIComponent(name)}/safe-to-stop`;
+  const path = `/members/${encodeURIComponent(name)}/safe-to-stop` as const;
   try {
-    const response = await remote.request<SafeToStopJson>(remote.clientOf(endpoint), "GET", path);
+    const response = await remote.request(remote.clientOf(endpoint), "GET", path);
     const { status, body } = response;
     const isAnswer = status === 200 && body !== undefined && Object.hasOwn(stopExitCodes, body.answer);
     return isAnswer ? body : `${endpoint}: ${refusalOf(response)}`;

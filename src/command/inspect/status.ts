@@ -2,7 +2,6 @@
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { gapText, sizeText, versionText } from "../../service/standby/texts";
 import { formatTime } from "../../base/text/time";
-import type { MemberDetailsJson } from "../../rest/operations/member";
 import type { OverviewJson } from "../../rest/operations/overview";
 import {
   encryptedMembers,
@@ -69,9 +68,8 @@ export const statusCommand = command({
       return stopExitCodes[found.answer];
     }
     if (flags.member !== undefined) {
-      const path = `/members/${encodeURIComponent(flags.member)}`;
-      const found = (await sendRequest<MemberDetailsJson>(remote, { method: "GET", path }).catch(asDown))
-        .body!;
+      const path = `/members/${encodeURIComponent(flags.member)}` as const;
+      const found = (await sendRequest(remote, { method: "GET", path }).catch(asDown)).body!;
       printInForm(form, found, (screen) => memberLines(found, screen));
       return found.member.state === "in-sync" ? exitCodes.ok : exitCodes.attention;
     }

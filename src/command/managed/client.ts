@@ -4,6 +4,7 @@ import { type RestResponse, RestUnreachable } from "../../client/rest-client";
 import { isSecure } from "../../client/server-address";
 import type { ManagedJson } from "../../rest/operations/managed";
 import { groupedByCause, refusalOf, type Remote } from "../inspect/remote";
+import type { Method, PathOf, ResponseOf } from "../rest-operations";
 
 /** An attempt failed, but a later one may succeed: a member is unreachable, or there is no leader. */
 export class Unavailable extends Error {
@@ -45,12 +46,16 @@ export class ManagedClient {
   }
 
   /** Sends a change to a member that has a leader. Repeating any of these changes is harmless. */
-  async change<Body>(method: "PUT" | "POST" | "DELETE", path: string, json?: object): Promise<Body> {
+  async change<Verb extends Exclude<Method, "GET">, Path extends PathOf<Verb>>(
+    method: Verb,
+    path: Path,
+    json?: object,
+  ): Promise<ResponseOf<Verb, Path>> {
     const { stale, managed, waiting } = await this.read();
     const why = waiting.map(({ message }) => message).join(" ");
     if (stale) throw new Unavailable(why || "this member cannot reach a leader");
     if (!managed) throw new Error(why || notManagedText);
-    return this.#request<Body>(this.#source!, method, path, json);
+    return this.#request(this.#source!, method, path, json);
   }
 
   /** Scaling may remove all given endpoints, so the members that stay are tried last. */
@@ -67,17 +72,22 @@ export class ManagedClient {
   }
 
   async #readAt(endpoint: string): Promise<ManagedJson> {
-    const state = await this.#request<ManagedJson>(endpoint, "GET", "/managed");
+    const state = await this.#request(endpoint, "GET", "/managed");
     if (!Array.isArray(state.steps)) throw new Error(`${endpoint}: not a Keelson REST endpoint`);
     if (this.last !== undefined && state.clusterId !== this.last.clusterId)
       throw new Unavailable(`${endpoint}: belongs to a different cluster (${state.clusterId})`);
     return state;
   }
 
-  async #request<Body>(endpoint: string, method: string, path: string, json?: object): Promise<Body> {
-    let response: RestResponse<Body>;
+  async #request<Verb extends Method, Path extends PathOf<Verb>>(
+    endpoint: string,
+    method: Verb,
+    path: Path,
+    json?: object,
+  ): Promise<ResponseOf<Verb, Path>> {
+    let response: RestResponse<ResponseOf<Verb, Path>>;
     try {
-      response = await this.remote.request<Body>(this.remote.clientOf(endpoint), method, path, json);
+      response = await this.remote.request(this.remote.clientOf(endpoint), method, path, json);
     } catch (error) {
       if (!(error instanceof RestUnreachable)) throw error;
       throw new Unavailable(`${endpoint}: ${error.wasAborted ? "request timed out" : error.reason}`);

@@ -103,8 +103,9 @@ async function request(
   isDryRun: boolean,
 ): Promise<ChangeJson> {
   const replaces = add === undefined || remove === undefined ? "" : `&replaces=${encodeURIComponent(remove)}`;
-  const path = `/managed/members/${encodeURIComponent((add ?? remove)!)}?dryRun=${isDryRun}${replaces}`;
-  const send = () => session.client.change<ChangeJson>(add === undefined ? "DELETE" : "PUT", path);
+  const path =
+    `/managed/members/${encodeURIComponent((add ?? remove)!)}?dryRun=${isDryRun}${replaces}` as const;
+  const send = () => session.client.change(add === undefined ? "DELETE" : "PUT", path);
   return session.submit(send, "the change", isDryRun);
 }
 

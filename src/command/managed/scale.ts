@@ -49,8 +49,8 @@ export const scaleCommand = command({
         safe(resultText(plan, state, isReached)),
       );
     try {
-      const path = `/managed/size${dryRun ? "?dryRun=true" : ""}`;
-      const send = () => session.client.change<ScaleJson>("PUT", path, { size });
+      const path = `/managed/size${dryRun ? "?dryRun=true" : ""}` as const;
+      const send = () => session.client.change("PUT", path, { size });
       const plan = await session.submit(send, "the new size", dryRun);
       for (const warning of plan.warnings) say(safe(`warning: ${warning}`));
       const start = flags.writeOut === "json" ? [] : startLines(plan);

@@ -3,7 +3,7 @@ import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { limitText, type QuotaTarget, targetText } from "../../base/domain/quota";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
-import type { QuotaJson, QuotasJson } from "../../rest/operations/quotas";
+import type { QuotaJson } from "../../rest/operations/quotas";
 import {
   BadQuota,
   checkTarget,
@@ -68,7 +68,7 @@ function readTarget({ prefix, forUser }: ValuesOf<typeof targetFlags>): QuotaTar
   return target;
 }
 
-function queryOf({ kind, name }: QuotaTarget): string {
+function queryOf({ kind, name }: QuotaTarget): `?${string}` {
   return kind === "user"
     ? `?user=${encodeURIComponent(name)}`
     : `?prefix64=${Buffer.from(fromBinaryString(name)).toString("base64url")}`;
@@ -129,7 +129,7 @@ const setCommand = command({
     // Only the member knows whether any limit remains after "none".
     checkFlags(() => readAmounts(target, input));
     const remote = await Remote.of(flags);
-    const { body } = await sendRequest<QuotaJson>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "PUT",
       path: `/quotas${queryOf(target)}&merge`,
       body: input,
@@ -151,7 +151,7 @@ const listCommand = command({
   flags: clusterFlags,
   async run({ flags, say }) {
     const remote = await Remote.of(flags);
-    const list = await getBody<QuotasJson>(remote, "/quotas");
+    const list = await getBody(remote, "/quotas");
     if (flags.writeOut === "json") return printResult(flags, list);
     if (list.quotas.length === 0) printLines(["No quotas."]);
     else printQuotas(list.quotas);

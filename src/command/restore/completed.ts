@@ -11,7 +11,7 @@ import { printResult, printTable, timeOf } from "../result";
 export const listCommandText = "keelson restore --list";
 
 async function readRestores(remote: Remote): Promise<RestoreJson[]> {
-  return (await getBody<{ restores: RestoreJson[] }>(remote, "/restores")).restores;
+  return (await getBody(remote, "/restores")).restores;
 }
 
 export async function findRestore(remote: Remote, id: string): Promise<RestoreJson> {
@@ -48,7 +48,7 @@ export async function discardPreviousState(
   if (found.confirmed) return report(found, `Already discarded ${previous}.`);
   if (flags.dryRun === true) return report(found, `Would discard ${previous}.`);
   await confirm(flags, safe(`Discard ${previous}? The restore can then no longer be undone.`));
-  const { body } = await sendRequest<RestoreJson>(remote, {
+  const { body } = await sendRequest(remote, {
     method: "POST",
     path: `/restores/${id}/confirm`,
     checkWith: listCommandText,

@@ -5,8 +5,9 @@ import type { PreviewJson } from "../../rest/operations/restore";
 import { destinationTimeoutMs } from "../backup/common";
 import { progressOf, type ReportFlags } from "../framework/report";
 import type { Remote } from "../inspect/remote";
-import { followJob, type JobOptions, runJob } from "../rest-job";
-import { getBody, type RestRequest, sendRequest } from "../rest-request";
+import { followJob, type JobOptions, type JobResultOf, runJob } from "../rest-job";
+import { getBody, type RequestOptions, sendRequest } from "../rest-request";
+import { requestOperation, type WithQuery } from "../rest-operations";
 
 /** The exit code if some keys were not written. */
 export const skippedExitCode = 3;
@@ -16,9 +17,15 @@ export interface Opening {
   readonly preview: PreviewJson;
 }
 
+type OpeningPath = WithQuery<"/previews" | "/backups/previews" | "/deletion-previews">;
+type PreviewPath = `/previews/${string}`;
+
 /** Sends a request that starts to open a preview. */
-export async function startOpening(remote: Remote, request: Omit<RestRequest, "method">): Promise<Opening> {
-  const { client, body } = await sendRequest<PreviewJson>(remote, {
+export async function startOpening(
+  remote: Remote,
+  request: RequestOptions & { readonly path: OpeningPath },
+): Promise<Opening> {
+  const { client, body } = await sendRequest(remote, {
     method: "POST",
     isReadOnly: true,
     timeoutMinMs: destinationTimeoutMs,
@@ -30,7 +37,7 @@ export async function startOpening(remote: Remote, request: Omit<RestRequest, "m
 export class OpenPreview implements AsyncDisposable {
   /** The member that has the preview. */
   readonly client: RestClient;
-  readonly path: string;
+  readonly path: PreviewPath;
 
   constructor(
     readonly remote: Remote,
@@ -50,9 +57,13 @@ export class OpenPreview implements AsyncDisposable {
   }
 
   /** Starts the job of an operation on the preview, and resolves with its result. */
-  run<Result>(action: "copy" | "restore" | "undelete", body: object, options: JobOptions): Promise<Result> {
+  run<Action extends "copy" | "restore" | "undelete">(
+    action: Action,
+    body: object,
+    options: JobOptions,
+  ): Promise<JobResultOf<`${PreviewPath}/${Action}`>> {
     const { client, remote, path } = this;
-    const request = { path: `${path}/${action}`, body, client, timeoutMinMs: destinationTimeoutMs };
+    const request = { path: `${path}/${action}`, body, client, timeoutMinMs: destinationTimeoutMs } as const;
     return runJob(remote, request, this.#withProgress(options));
   }
 
@@ -71,7 +82,7 @@ export class OpenPreview implements AsyncDisposable {
   /** Frees the preview's disk space. If the member does not respond, the preview expires automatically. */
   async [Symbol.asyncDispose](): Promise<void> {
     try {
-      await this.client.request("DELETE", this.path);
+      await requestOperation(this.client, "DELETE", this.path);
     } catch (error) {
       if (!(error instanceof RestUnreachable)) throw error;
     }

@@ -51,7 +51,7 @@ export async function compare(
   const prefix64 = name.toString("base64url") || undefined;
   const path = withQuery(`/previews/${preview.id}/keys`, { ...query, prefix64 });
   const extras = { client, timeoutMinMs: destinationTimeoutMs };
-  const { revision, counts, rows } = await getBody<PreviewKeysJson>(remote, path, extras);
+  const { revision, counts, rows } = await getBody(remote, path, extras);
   if (kind === "prefix") return { revision, counts, rows };
   // A key sorts before all other keys that start with it.
   const own = rows.find((row) => name.equals(bytesIn(row, "key")));
@@ -67,7 +67,7 @@ export function copyRequestOf({ scope, deletesAdded, revision }: Plan): object {
 export async function withForecast(remote: Remote, { client }: Opening, plan: Plan): Promise<Plan> {
   // Releases before 0.3.0 report no origin, and have no dry run.
   if (plan.mode !== "keys" || changesOf(plan) === 0 || plan.preview.origin === undefined) return plan;
-  const { body } = await sendRequest<ForecastJson>(remote, {
+  const { body } = await sendRequest(remote, {
     method: "POST",
     path: `/previews/${plan.preview.id}/copy`,
     body: { ...copyRequestOf(plan), dryRun: true },
@@ -75,7 +75,7 @@ export async function withForecast(remote: Remote, { client }: Opening, plan: Pl
     client,
     timeoutMinMs: destinationTimeoutMs,
   });
-  return { ...plan, forecast: body! };
+  return { ...plan, forecast: body as ForecastJson };
 }
 
 /** The number of keys that the restore writes, deletes, or skips because of their lease. */

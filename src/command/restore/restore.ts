@@ -4,7 +4,6 @@ import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
-import type { Copied, CopyResult } from "../../service/restore/copy-back";
 import { withoutLeaseWarning } from "../../service/restore/revert";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
@@ -172,7 +171,7 @@ class Session {
 
   async #copy(plan: Plan): Promise<number> {
     const { scope, revision } = plan;
-    const copied = await this.open.run<Copied & Partial<CopyResult>>("copy", copyRequestOf(plan), {
+    const copied = await this.open.run("copy", copyRequestOf(plan), {
       what: "the restore",
       ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
       checkWith: "--dry-run",
@@ -203,7 +202,7 @@ class Session {
     const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
     // A restore that succeeds may end this command's own access, before it has read the result.
     const login = plan.withUsers ? ". If it has succeeded, log in with a restored user and password" : "";
-    const result = await this.open.run<{ restore: string; revision: string }>(
+    const result = await this.open.run(
       "restore",
       { withUsers: plan.withUsers, fingerprint },
       { what: "the restore", checkWith: listCommandText + login },

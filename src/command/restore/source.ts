@@ -6,7 +6,6 @@ import { parseHistoryPoint } from "../../base/domain/history-point";
 import { timeHint } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean, custom } from "../../config/flag-types";
-import type { PreviewJson } from "../../rest/operations/restore";
 import { decryptedUpload, IdentityRequired } from "../../service/restore/identities";
 import { seriesFlag, withQuery } from "../backup/common";
 import { identityHeaders } from "../backup/identity-header";
@@ -21,6 +20,7 @@ import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { identitiesOf, identityFlags } from "../snapshot/age-files";
 import { type Opening, startOpening } from "./open-preview";
+import { uploadToOperation } from "../rest-operations";
 
 /** A bare number is rejected, because "1540" or "5" was probably not meant as a revision. */
 export const timeType = custom("time", (text) => {
@@ -111,7 +111,7 @@ async function upload(remote: Remote, path: string, flags: SourceFlags): Promise
         throw error;
       }
     }
-    return client.upload<PreviewJson>(withQuery("/preview-uploads", { name: basename(path) }), content());
+    return uploadToOperation(client, withQuery("/preview-uploads", { name: basename(path) }), content());
   }, progressOf(flags)).catch((error: unknown) => {
     const advice = readError instanceof IdentityRequired;
     const reason =

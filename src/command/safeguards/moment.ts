@@ -3,8 +3,7 @@ import { faultOfName } from "../../base/domain/history-point";
 import { expiryHint, parseExpiryMs } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, custom } from "../../config/flag-types";
-import type { MomentJson, MomentKeysJson, MomentsJson } from "../../rest/operations/moments";
-import type { RevisionJson } from "../../rest/operations/revision";
+import type { MomentJson, MomentKeysJson } from "../../rest/operations/moments";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type Command, command, CommandLine } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -32,14 +31,16 @@ const expiry = custom("time", (text) => {
 });
 const untilHelp = "when the moment expires: a duration from now, or a time in UTC";
 
-function pathOf(name: string): string {
+type MomentPath = `/moments/${string}`;
+
+function pathOf(name: string): MomentPath {
   const fault = faultOfName(name);
   if (fault !== undefined) throw new BadUsage(fault);
   return `/moments/${encodeURIComponent(name)}`;
 }
 
 async function find(remote: Remote, name: string): Promise<MomentJson> {
-  const moment = (await getBody<MomentsJson>(remote, "/moments")).moments.find((one) => one.name === name);
+  const moment = (await getBody(remote, "/moments")).moments.find((one) => one.name === name);
   if (moment !== undefined) return moment;
   throw new Failure(1, `moment "${safe(name)}" not found; it may have expired (see ${checkWith})`);
 }
@@ -61,9 +62,9 @@ const createCommand = command({
     const { at, prefix = "", until } = flags;
     const path = pathOf(name);
     const remote = await Remote.of(flags);
-    const point = at === undefined ? undefined : await getBody<RevisionJson>(remote, revisionPath(at));
+    const point = at === undefined ? undefined : await getBody(remote, revisionPath(at));
     const body = { revision: point?.revision, prefix64: base64Of(prefix), until };
-    const moment = (await sendRequest<MomentJson>(remote, { method: "PUT", path, body, checkWith })).body!;
+    const moment = (await sendRequest(remote, { method: "PUT", path, body, checkWith })).body!;
     const where = safe(describePoint(point ?? { revision: moment.revision, compacted: false }));
     printResult(
       flags,
@@ -80,7 +81,7 @@ const listCommand = command({
   examples: ["%", "% -w json"],
   flags: clusterFlags,
   async run({ flags }) {
-    const list = await getBody<MomentsJson>(await Remote.of(flags), "/moments");
+    const list = await getBody(await Remote.of(flags), "/moments");
     if (flags.writeOut === "json" || list.moments.length === 0)
       return printResult(flags, list, "No moments. Create one with keelson moment create <name>.");
     printTable(
@@ -103,12 +104,12 @@ const listCommand = command({
 });
 
 /** Reads up to `limit` keys without their values. */
-async function listKeys(remote: Remote, path: string, prefix: string | undefined, limit: number) {
+async function listKeys(remote: Remote, path: MomentPath, prefix: string | undefined, limit: number) {
   const keys: MomentKeysJson["keys"] = [];
   const query = new URLSearchParams({ keysOnly: "true", ...(prefix && { prefix64: base64Of(prefix) }) });
   for (;;) {
     query.set("limit", String(Math.min(pageKeys, limit - keys.length)));
-    const page = await getBody<MomentKeysJson>(remote, `${path}/keys?${query}`);
+    const page = await getBody(remote, `${path}/keys?${query}`);
     keys.push(...page.keys);
     if (page.cursor === undefined || keys.length >= limit) return { keys, more: page.more };
     query.set("cursor", page.cursor);
@@ -135,7 +136,7 @@ const showCommand = command({
     const remote = await Remote.of(flags);
     const moment = await find(remote, name);
     if (key !== undefined) {
-      const [kv] = (await getBody<MomentKeysJson>(remote, `${path}/keys?key64=${base64Of(key)}`)).keys;
+      const [kv] = (await getBody(remote, `${path}/keys?key64=${base64Of(key)}`)).keys;
       if (kv === undefined)
         throw new Failure(1, `key "${safe(bytesOf(key))}" not found in moment "${safe(name)}"`);
       if (flags.writeOut === "json") return printResult(flags, kv);
@@ -176,7 +177,7 @@ const extendCommand = command({
   examples: ["% before-deploy --until 30d", "% before-deploy --until 2099-01-02"],
   flags: { until: flag(expiry, untilHelp, { isRequired: true }), ...confirmFlags, ...clusterFlags },
   async run({ flags, arguments: [name], say }) {
-    const path = `${pathOf(name)}/until`;
+    const path = `${pathOf(name)}/until` as const;
     const { until } = flags;
     const remote = await Remote.of(flags);
     const before = await find(remote, name);
@@ -189,7 +190,7 @@ const extendCommand = command({
       say(`${timeOf(until)} is earlier than the current expiry time, ${timeOf(before.until)}`);
       await confirm(flags, "Shorten the retention of this moment?");
     }
-    const { body } = await sendRequest<MomentJson>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "PUT",
       path,
       body: { until },
@@ -209,7 +210,7 @@ const deleteCommand = command({
     const path = pathOf(name);
     const remote = await Remote.of(flags);
     const moment = await find(remote, name);
-    const { compacted } = await getBody<RevisionJson>(remote, revisionPath(moment.revision));
+    const { compacted } = await getBody(remote, revisionPath(moment.revision));
     const revision = `Revision ${safe(moment.revision)}`;
     const effect = compacted
       ? `${revision} has been compacted and will no longer be readable. Deleting the moment frees ${bytes(Number(moment.keptBytes))}.`

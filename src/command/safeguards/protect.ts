@@ -1,6 +1,5 @@
 /** The command `keelson protect`, which manages the prefixes in which range deletes require a confirmation. */
 import { BadUsage } from "../../config/bad-usage";
-import type { ProtectedPrefixesJson } from "../../rest/operations/protection";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type Command, command } from "../framework/command-line";
 import { Failure } from "../framework/failure";
@@ -13,7 +12,7 @@ import { printResult, printTable } from "../result";
 
 const checkWith = "keelson protect list";
 
-function pathOf(prefix: string): string {
+function pathOf(prefix: string): `/protected${"" | "64"}/${string}` {
   if (prefix === "") throw new BadUsage("the prefix must not be empty");
   // The audit log shows the path, so base64 is used only if the prefix would need escaping.
   return /^[\w/:-]+$/.test(prefix) ? `/protected/${prefix}` : `/protected64/${base64Of(prefix)}`;
@@ -43,7 +42,7 @@ const listCommand = command({
   flags: clusterFlags,
   async run({ flags }) {
     const remote = await Remote.of(flags);
-    const list = await getBody<ProtectedPrefixesJson>(remote, "/protected");
+    const list = await getBody(remote, "/protected");
     if (flags.writeOut === "json" || list.prefixes.length === 0)
       return printResult(flags, list, "No protected prefixes. Add one with keelson protect add <prefix>.");
     printTable(

@@ -46,7 +46,7 @@ const putCommand = command({
   async run({ flags, arguments: [key, value] }) {
     if (key === "") throw new BadUsage("the key must not be empty");
     const remote = await Remote.of(flags);
-    const { body } = await sendRequest<{ revision: string }>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "POST",
       path: "/rollbacks",
       body: {
@@ -124,7 +124,7 @@ function endCommand(how: "keep" | "roll-back", summary: string): Command {
           : (await listPending(remote)).rollbacks.find((one) => bytesIn(one, "key").equals(bytesOf(key)))
               ?.revision;
       if (revision === undefined) throw notPending;
-      const { status, body } = await sendRequest<{ revision: string }>(remote, {
+      const { status, body } = await sendRequest(remote, {
         method: "POST",
         path: `/rollbacks/${encodeURIComponent(revision)}/${how}`,
         checkWith: "keelson rollback list and keelson ctl history",

@@ -2,8 +2,6 @@
 import { plural } from "../../base/text/format";
 import { parseAgeMs } from "../../base/text/time";
 import { BadUsage, inPlace } from "../../config/bad-usage";
-import type { JobJson } from "../../rest/operations/maintenance";
-import type { MomentsJson } from "../../rest/operations/moments";
 import type { CompactionPreviewJson, SpaceJson } from "../../rest/operations/space";
 import { base64Of } from "../framework/byte-text";
 import { type Command, command } from "../framework/command-line";
@@ -20,15 +18,17 @@ import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { factLines } from "./common";
 import { printResult, printTable, timeOf } from "../result";
+import type { ResponseOf, WithQuery } from "../rest-operations";
 
 /** The member scans its key index in the background, which takes a while in a large store. */
 const scanTimeoutMs = 120_000;
 
-function scan<Body>(remote: Remote, path: string, allowsCompacted = false): Promise<Body> {
-  return whileWaiting(
-    "Calculating",
-    getBody<Body>(remote, path, { timeoutMinMs: scanTimeoutMs, allowsCompacted }),
-  );
+function scan<Path extends WithQuery<"/space" | "/space/compaction">>(
+  remote: Remote,
+  path: Path,
+  allowsCompacted = false,
+): Promise<ResponseOf<"GET", Path>> {
+  return whileWaiting("Calculating", getBody(remote, path, { timeoutMinMs: scanTimeoutMs, allowsCompacted }));
 }
 
 /** Members of release 0.2.0 do not report the database. */
@@ -146,9 +146,9 @@ const compactCommand = command({
       throw new BadUsage("--prefix cannot be used with compact, because compaction applies to all keys");
     inPlace("point", () => historyPoint.parse(point));
     const remote = await Remote.of(flags);
-    const path = `/space/compaction?at=${encodeURIComponent(point)}`;
+    const path = `/space/compaction?at=${encodeURIComponent(point)}` as const;
     // A recurring job passes an age, and has nothing to do in a new or quiet cluster.
-    const preview = await scan<CompactionPreviewJson | undefined>(
+    const preview: CompactionPreviewJson | undefined = await scan(
       remote,
       path,
       parseAgeMs(point) !== undefined,
@@ -163,7 +163,7 @@ const compactCommand = command({
     await confirm(flags, `Permanently remove the history before revision ${safe(revision)}?`);
     const checkWith = "keelson space";
     const request = { method: "POST", path: "/maintenance/compact", body: { revision }, checkWith } as const;
-    const { client, body } = await sendRequest<JobJson>(remote, request);
+    const { client, body } = await sendRequest(remote, request);
     const removal = followJob(client, body!.id, {
       what: "waiting for the compaction",
       ifIncomplete: "the compaction itself is committed and continues in the background",
@@ -171,8 +171,7 @@ const compactCommand = command({
     });
     await whileWaiting("Compacting", removal);
     const older = preview.moments.concat(preview.momentsAtRisk ?? []);
-    const after =
-      older.length === 0 ? [] : (await getBody<MomentsJson>(remote, "/moments", { client })).moments;
+    const after = older.length === 0 ? [] : (await getBody(remote, "/moments", { client })).moments;
     const droppedMoments = after.flatMap(({ name, lost }) => (lost && older.includes(name) ? name : []));
     printResult(
       flags,
@@ -197,7 +196,7 @@ export const spaceCommand: Command = command({
   commands: { compact: compactCommand },
   async run({ flags }) {
     const { prefix = "" } = flags;
-    const space = await scan<Space>(await Remote.of(flags), `/space?prefix64=${base64Of(prefix)}`);
+    const space = await scan(await Remote.of(flags), `/space?prefix64=${base64Of(prefix)}`);
     if (flags.writeOut === "json") printResult(flags, space);
     else printSpace(space, prefix === "");
   },

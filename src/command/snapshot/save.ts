@@ -6,7 +6,7 @@ import { withContext } from "../../base/attempt";
 import { RestClient, type RestOptions, RestUnreachable } from "../../client/rest-client";
 import { StallTimer } from "../../client/stalls";
 import type { ClientTls } from "../../client/tls";
-import type { JobJson, SnapshotJson } from "../../rest/operations/maintenance";
+import type { SnapshotJson } from "../../rest/operations/maintenance";
 import {
   BadSnapshot,
   checkSnapshot,
@@ -18,6 +18,7 @@ import { encrypt } from "../../base/crypto/age/stream";
 import { joinSentences } from "../../base/text/sentences";
 import { PartialFile } from "./partial-file";
 import { loginAdviceOf } from "../login-advice";
+import { type Method, type PathOf, requestOperation, type ResponseOf } from "../rest-operations";
 
 const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
@@ -53,7 +54,7 @@ interface EncryptedFacts extends Pick<SnapshotFacts, "sha256" | "revision" | "wa
 
 type Saved = (SnapshotFacts | EncryptedFacts) & { readonly name: string; readonly member: string };
 
-type Job = Omit<JobJson, "result"> & { readonly result?: SnapshotJson };
+type Job = ResponseOf<"POST", "/snapshots">;
 
 /**
  * Takes a snapshot and saves it. The file only exists if everything succeeded.
@@ -126,7 +127,7 @@ export async function downloadSnapshot(
 async function pollJob(rest: RestClient, id: string): Promise<Job> {
   for (let failures = 0; ; failures++) {
     try {
-      return await ask<Job>(rest, "GET", `/jobs/${id}`);
+      return (await ask(rest, "GET", `/jobs/${id}`)) as Job;
     } catch (error) {
       if (!(error instanceof RestUnreachable) || failures === retriesMax) throw error;
       await Bun.sleep(retryMs);
@@ -155,12 +156,12 @@ async function beginAtFirst(options: SaveOptions): Promise<{ readonly rest: Rest
  */
 async function begin(rest: RestClient, { member, keep }: SaveOptions): Promise<Job> {
   const wanted = member === undefined ? {} : { member };
-  if (keep) return ask<Job>(rest, "POST", "/snapshots", wanted);
+  if (keep) return ask(rest, "POST", "/snapshots", wanted);
   try {
-    return await ask<Job>(rest, "POST", "/snapshots", { ...wanted, keep });
+    return await ask(rest, "POST", "/snapshots", { ...wanted, keep });
   } catch (error) {
     if (!(error instanceof Refused) || error.status !== badRequest) throw error;
-    return ask<Job>(rest, "POST", "/snapshots", wanted);
+    return ask(rest, "POST", "/snapshots", wanted);
   }
 }
 
@@ -179,8 +180,13 @@ class Refused extends Error {
 }
 
 /** Returns the body of a successful response, and throws for any other. */
-async function ask<Body>(rest: RestClient, method: string, path: string, json?: unknown): Promise<Body> {
-  const { status, text, body, problem } = await rest.request<Body>(method, path, json);
+async function ask<Verb extends Method, Path extends PathOf<Verb>>(
+  rest: RestClient,
+  method: Verb,
+  path: Path,
+  json?: unknown,
+): Promise<ResponseOf<Verb, Path>> {
+  const { status, text, body, problem } = await requestOperation(rest, method, path, json);
   if (body !== undefined) return body;
   const summary = `${method} ${path} at ${rest.endpoint} returned status ${status}`;
   if (problem !== undefined) {

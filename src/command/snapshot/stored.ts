@@ -1,7 +1,5 @@
 /** The subcommands of `keelson snapshot` for the snapshots that members store in their data directories. */
-import type { MemberListJson } from "../../rest/operations/cluster";
-import type { SnapshotJson } from "../../rest/operations/maintenance";
-import { isSnapshotName, type SnapshotVerdict } from "../../service/snapshots/snapshot-info";
+import { isSnapshotName } from "../../service/snapshots/snapshot-info";
 import { BadUsage } from "../../config/bad-usage";
 import { command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -17,6 +15,7 @@ import { sendRequest } from "../rest-request";
 import { recipientFlags, recipientsOf } from "./age-files";
 import { downloadSnapshot, requireNewFile } from "./save";
 import { printResult, printTable, timeOf } from "../result";
+import { requestOperation } from "../rest-operations";
 
 type StoredFlags = ValuesOf<typeof clusterFlags> & ReportFlags;
 
@@ -24,7 +23,7 @@ const checkWith = "keelson snapshot list";
 /** Longer than the timeout of a request between members, so that the member can report that error. */
 const timeoutMinMs = 15_000;
 
-function pathOf(name: string): string {
+function pathOf(name: string): `/snapshots/${string}` {
   if (isSnapshotName(name)) return `/snapshots/${name}`;
   throw new BadUsage(safe(`"${name}" is not the name of a stored snapshot; see ${checkWith}`));
 }
@@ -44,9 +43,9 @@ export const takeCommand = command({
     ...reportFlags,
   },
   async run({ flags }) {
-    const request = { path: "/snapshots", body: { member: flags.member } };
+    const request = { path: "/snapshots", body: { member: flags.member } } as const;
     const options = { what: "the snapshot", progress: progressOf(flags), checkWith };
-    const taken = await runJob<SnapshotJson>(await Remote.of(flags), request, options);
+    const taken = await runJob(await Remote.of(flags), request, options);
     printResult(
       flags,
       taken,
@@ -57,7 +56,7 @@ export const takeCommand = command({
 
 export async function listStored(flags: StoredFlags, say: (line: string) => void): Promise<void> {
   const remote = await Remote.of(flags);
-  const { body, client } = await sendRequest<{ snapshots: SnapshotJson[]; silent: string[] }>(remote, {
+  const { body, client } = await sendRequest(remote, {
     method: "GET",
     path: "/snapshots",
     timeoutMinMs,
@@ -65,7 +64,7 @@ export async function listStored(flags: StoredFlags, say: (line: string) => void
   if (flags.writeOut === "json") return printResult(flags, body);
   const { snapshots, silent } = body!;
   // Without a leader, the names may be unavailable. The list then shows IDs.
-  const named = await client.request<MemberListJson>("GET", "/members?serializable=true");
+  const named = await requestOperation(client, "GET", "/members?serializable=true");
   const nameOf = (id: string) => safe(named.body?.members.find((one) => one.id === id)?.name || id);
   if (snapshots.length === 0) printLines(["No stored snapshots."]);
   else
@@ -85,9 +84,9 @@ export async function listStored(flags: StoredFlags, say: (line: string) => void
 }
 
 export async function verifyStored(name: string, flags: StoredFlags): Promise<void> {
-  const request = { path: `${pathOf(name)}/verify`, isReadOnly: true, timeoutMinMs };
+  const request = { path: `${pathOf(name)}/verify`, isReadOnly: true, timeoutMinMs } as const;
   const options = { what: "the verification", progress: progressOf(flags) };
-  const verdict = await runJob<SnapshotVerdict>(await Remote.of(flags), request, options);
+  const verdict = await runJob(await Remote.of(flags), request, options);
   if (flags.writeOut === "json") printResult(flags, verdict);
   else if (verdict.sound) printLines([`Snapshot ${name} is intact.`]);
   if (!verdict.sound) throw new Failure(1, safe(`snapshot ${name} is damaged: ${verdict.problem}`));
@@ -104,7 +103,7 @@ export const downloadCommand = command({
     const recipients = recipientsOf(flags);
     requireNewFile(file);
     const remote = await Remote.of(flags);
-    const { client, body } = await sendRequest<SnapshotJson>(remote, { method: "GET", path, timeoutMinMs });
+    const { client, body } = await sendRequest(remote, { method: "GET", path, timeoutMinMs });
     const facts = await withProgress(
       (report) => downloadSnapshot(client, { ...body!, name }, { file, recipients }, report),
       progressOf(flags),
@@ -121,7 +120,7 @@ export const deleteCommand = command({
   async run({ arguments: [name], flags }) {
     const path = pathOf(name);
     const remote = await Remote.of(flags);
-    const { body } = await sendRequest<SnapshotJson>(remote, { method: "GET", path, timeoutMinMs });
+    const { body } = await sendRequest(remote, { method: "GET", path, timeoutMinMs });
     const snapshot = safe(`snapshot ${name} (${timeOf(body!.takenAt)}, ${bytes(Number(body!.bytes))})`);
     const report = (deleted: boolean, text: string) =>
       printResult(flags, { name, deleted, dryRun: flags.dryRun }, text);

@@ -1,7 +1,7 @@
 /** The cluster in which `keelson undelete` creates the keys. */
 import type { RestClient } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
-import type { DeletionJson } from "../../rest/operations/undelete";
+import type { DeletionJson, UndeletePlanJson } from "../../rest/operations/undelete";
 import type { PlanReport, UndeleteResult } from "../../service/undelete/report";
 import { destinationTimeoutMs } from "../backup/common";
 import { sendRequest } from "../rest-request";
@@ -27,7 +27,7 @@ export interface Destination {
 export const ownCluster: Destination = {
   warnings: [],
   async plan({ remote, path, client }, _preview, limit) {
-    const { body } = await sendRequest<Plan>(remote, {
+    const { body } = await sendRequest(remote, {
       method: "POST",
       path: `${path}/undelete`,
       body: { dryRun: true, limit },
@@ -35,7 +35,7 @@ export const ownCluster: Destination = {
       client,
       timeoutMinMs: destinationTimeoutMs,
     });
-    return body!;
+    return body as UndeletePlanJson;
   },
   write(open, advice) {
     const options = {

@@ -21,11 +21,10 @@ export async function listDeletions({ flags, line }: UndeleteCall): Promise<void
       `--${misplaced} requires a key, --namespace or --prefix; without one, the command only lists the deletions in the retained history`,
     );
   if (flags.limit > rowsMax) throw new BadUsage(`--limit: the list has at most ${rowsMax} rows`);
-  const list = await getBody<DeletionListJson>(
-    await Remote.of(flags),
-    withQuery("/deletions", { limit: flags.limit }),
-    { since: firstRelease, timeoutMinMs: destinationTimeoutMs },
-  );
+  const list = await getBody(await Remote.of(flags), withQuery("/deletions", { limit: flags.limit }), {
+    since: firstRelease,
+    timeoutMinMs: destinationTimeoutMs,
+  });
   if (flags.writeOut === "json") return printResult(flags, list);
   if (list.deletions.length > 0) {
     printTable(

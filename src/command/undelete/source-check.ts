@@ -5,7 +5,6 @@ import { wasRefused } from "../../client/grpc-client";
 import type { RestClient } from "../../client/rest-client";
 import { allKeys } from "../../migration/store";
 import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
-import type { OverviewJson } from "../../rest/operations/overview";
 import { withQuery } from "../backup/common";
 import { Failure } from "../framework/failure";
 import type { Remote } from "../inspect/remote";
@@ -13,22 +12,14 @@ import { safe } from "../inspect/screen";
 import { bytesIn } from "../json-bytes";
 import { getBody, sendRequest } from "../rest-request";
 import type { SourceStore } from "./source-store";
+import type { ResponseOf } from "../rest-operations";
 
 const comparedKeysMax = 100;
 /** How long a standby gets to copy the source's latest writes, which may include the deletion. */
 const catchUpMs = 5_000;
 const pollMs = 50;
 
-interface KeyPage {
-  readonly revision: string;
-  readonly count: string;
-  readonly keys: readonly {
-    readonly key?: string;
-    readonly key64?: string;
-    readonly createRevision: string;
-    readonly modRevision: string;
-  }[];
-}
+type KeyPage = ResponseOf<"GET", "/keys">;
 
 export class SourceCheck {
   private constructor(
@@ -41,7 +32,7 @@ export class SourceCheck {
 
   /** Throws unless `remote` is a standby that still has the history of its source. */
   static async of(remote: Remote, source: SourceStore): Promise<SourceCheck> {
-    const { client, body } = await sendRequest<OverviewJson>(remote, { method: "GET", path: "/overview" });
+    const { client, body } = await sendRequest(remote, { method: "GET", path: "/overview" });
     const { standby } = body!;
     const refusal = (reason: string): Failure => new Failure(1, safe(`${client.endpoint} ${reason}`));
     if (standby === undefined)

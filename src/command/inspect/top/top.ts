@@ -1,8 +1,6 @@
 /** `keelson top` shows client activity. It refreshes on a terminal, and prints one report when piped. */
 import { membersCalled } from "../../../base/domain/member-names";
-import type { ActivityJson } from "../../../rest/operations/activity";
 import type { OverviewJson } from "../../../rest/operations/overview";
-import type { SeriesJson } from "../../../rest/operations/series";
 import { asWindowName, type WindowName, windowNames } from "../../../service/status/activity/windows";
 import { BadUsage } from "../../../config/bad-usage";
 import { boolean, oneOf } from "../../../config/flag-types";
@@ -88,10 +86,10 @@ export const topCommand = command({
       throw new BadUsage("--since must be earlier than --before");
     const intervalMs = Math.max(100, flags.interval);
     const remote = await Remote.of(flags);
-    const queryOf = (window: WindowName, member: string | undefined): string =>
+    const queryOf = (window: WindowName, member: string | undefined): `?${string}` =>
       `?window=${window}${member === undefined ? "" : `&member=${member}`}`;
     const activityOf = (window: WindowName, member: string | undefined) =>
-      remote.get<ActivityJson>(`/activity${queryOf(window, member)}`);
+      remote.get(`/activity${queryOf(window, member)}`);
     const { overview, problems } = await remote.survey();
     for (const problem of groupedByCause(problems)) say(safe(problem));
     const member = flags.member === undefined ? undefined : memberId(overview, flags.member);
@@ -100,7 +98,7 @@ export const topCommand = command({
       for (const [name, value] of Object.entries({ window: flags.window, member, since, before }))
         if (value !== undefined)
           query.set(name, typeof value === "number" ? new Date(value).toISOString() : value);
-      const series = await getBody<SeriesJson>(remote, `/series?${query}`);
+      const series = await getBody(remote, `/series?${query}`);
       if (hasRange && form !== "json")
         say(
           `showing metrics from ${formatTime(Date.parse(series.start))} to ${formatTime(Math.min(before ?? Infinity, Date.now()))}`,
@@ -126,7 +124,7 @@ export const topCommand = command({
     );
     const read = async (): Promise<Reading> => {
       const [latest, activity] = await Promise.all([
-        remote.get<OverviewJson>("/overview"),
+        remote.get("/overview"),
         activityOf(panel.window, panel.member),
       ]);
       return { overview: latest, activity };
