@@ -136,24 +136,45 @@ test("folders import only what the table in src/README.md lists, and never upwar
   expect(found).toEqual([]);
 });
 
-/** Why: files in a circle can only be read, tested and changed together. */
-test("there is no import cycle, not even through types or dynamic imports", () => {
-  const importsOf = new Map(
-    sources.map(({ path, text }) => [path, imports(text).flatMap(({ from }) => resolve(path, from) ?? [])]),
-  );
+/** The groups of nodes that reach each other, each as a sorted list. */
+function cyclesIn(successors: ReadonlyMap<string, readonly string[]>): string[] {
   const reachableFrom = new Map(
-    [...importsOf].map(([path, first]) => {
+    [...successors].map(([node, first]) => {
       const reachable = new Set(first);
       // A set also visits what is added meanwhile.
-      for (const file of reachable) for (const next of importsOf.get(file) ?? []) reachable.add(next);
-      return [path, reachable];
+      for (const one of reachable) for (const next of successors.get(one) ?? []) reachable.add(next);
+      return [node, reachable];
     }),
   );
-  const circles = [...reachableFrom].map(([path, reachable]) =>
-    [...reachable].filter((file) => reachableFrom.get(file)?.has(path)).toSorted(),
+  const circles = [...reachableFrom].map(([node, reachable]) =>
+    [...reachable].filter((one) => reachableFrom.get(one)?.has(node)).toSorted(),
   );
-  const found = circles.filter(({ length }) => length > 0).map((files) => files.join(", "));
-  expect([...new Set(found)]).toEqual([]);
+  return [...new Set(circles.filter(({ length }) => length > 0).map((nodes) => nodes.join(", ")))];
+}
+
+const importedFiles = (path: string, text: string): string[] =>
+  imports(text).flatMap(({ from }) => resolve(path, from) ?? []);
+
+/** Why: files in a circle can only be read, tested and changed together. */
+test("there is no import cycle, not even through types or dynamic imports", () => {
+  expect(cyclesIn(new Map(sources.map(({ path, text }) => [path, importedFiles(path, text)])))).toEqual([]);
+});
+
+/** Why: the same holds for folders, and `service` has too many of them to keep their order by convention. */
+test("the folders of service do not import each other in a cycle", () => {
+  const isService = (path: string): boolean => path.startsWith("src/service/");
+  // A file at the top of `service` counts as a folder of its own.
+  const folderOf = (path: string): string => path.split("/")[2]!;
+  const filesByFolder = Map.groupBy(
+    product.filter(({ path }) => isService(path)),
+    ({ path }) => folderOf(path),
+  );
+  expect(filesByFolder.size).toBeGreaterThan(20);
+  const importedFolders = Array.from(filesByFolder, ([folder, files]) => {
+    const imported = files.flatMap(({ path, text }) => importedFiles(path, text)).filter(isService);
+    return [folder, imported.map(folderOf).filter((other) => other !== folder)] as const;
+  });
+  expect(cyclesIn(new Map(importedFolders))).toEqual([]);
 });
 
 /** Why: a module's `MemberWith<…>` tells the reader what it can reach. Only the code that starts a member needs all of it. */

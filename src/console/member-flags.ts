@@ -7,7 +7,7 @@ import {
   isCredentialFile,
   type Setting,
   splitAtName,
-} from "../service/status/settings";
+} from "../service/deployment/settings";
 import { shellQuoted } from "./components/values";
 import type { StoreAccess } from "./page";
 

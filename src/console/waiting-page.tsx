@@ -5,7 +5,7 @@
  */
 import type { PublicText } from "../base/text/public-text";
 import type { Answer } from "../api/http/answer";
-import { type Deployment, inTermsOf, settingName, settingSteps } from "../service/status/advice";
+import { type Deployment, inTermsOf, settingName, settingSteps } from "../service/deployment/advice";
 import { assetAnswer } from "./assets";
 import { LinkButton } from "./components/button";
 import { Prose, ProseParagraph } from "./components/prose";

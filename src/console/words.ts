@@ -1,6 +1,6 @@
 /** Texts about members that several pages use. */
 import type { ClusterView, MemberView } from "../service/status/cluster-status";
-import { startWords } from "../service/status/settings";
+import { startWords } from "../service/deployment/settings";
 import { isFresh, roleLabels, roleOf } from "../service/status/member-state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";

@@ -9,7 +9,7 @@ import { quotaBytesDefault } from "../base/limits";
 import type { Disk } from "../base/ports";
 import { keyFileRisks, leftoverRisks } from "../service/status/encryption-risks";
 import type { Machine, Measures, Posture } from "../service/status/member-status";
-import { comparableSettings } from "../service/status/settings";
+import { comparableSettings } from "../service/deployment/settings";
 import { type Buckets, quantileMs } from "../service/status/series";
 import { Histogram } from "./instruments";
 import type { Metrics } from "./metrics";

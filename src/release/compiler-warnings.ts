@@ -44,7 +44,7 @@ export const interpretedPatternFiles: readonly string[] = [
   "src/console/pages/help-search.tsx",
   // These find a name in the environment file or in a path.
   "src/command/init/service/environment-file.ts",
-  "src/service/status/settings.ts",
+  "src/service/deployment/settings.ts",
   // The prefilter reads keys and values of any size, but matches only a few bytes.
   "src/service/browse/key-search.ts",
 ];

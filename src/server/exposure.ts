@@ -6,7 +6,7 @@ import {
   type ServerOptions,
   type TlsSettings,
 } from "../config/server-options";
-import { type Deployment, tlsAdvice } from "../service/status/advice";
+import { type Deployment, tlsAdvice } from "../service/deployment/advice";
 
 const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
 const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>

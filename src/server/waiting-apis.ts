@@ -12,7 +12,7 @@ import { exportSamples } from "../metrics/component-metrics";
 import { settingsOf } from "../metrics/measures";
 import { collectProcess } from "../metrics/process";
 import { OutputBudget } from "../proto/http2/output";
-import { type Deployment, deploymentOf, inTermsOf } from "../service/status/advice";
+import { type Deployment, deploymentOf, inTermsOf } from "../service/deployment/advice";
 import { encodeGrpcMessage } from "../transport/grpc/metadata";
 import { problemDocument, problemHeaders, problemOf } from "../api/http/problem";
 import { Http2Session } from "../transport/http2/session";

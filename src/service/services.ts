@@ -26,7 +26,7 @@ import type { RevocationService } from "./auth/revocation";
 import type { RightsService } from "./auth/rights";
 import type { AuthService } from "./auth/auth";
 import type { AuditReader } from "./audit/audit-reader";
-import type { TtlLeases } from "./kv/ttl-leases";
+import type { TtlLeases } from "./ttl-leases";
 import type { StateMachine } from "../state/state-machine";
 import type { StoredSnapshots } from "./snapshots/stored-snapshots";
 import type { MomentService } from "./safeguards/moments";

@@ -37,7 +37,8 @@ const wordsBySubject = {
   settings: "src/config/ settings flags pasted- variable",
   setup: "setup terminal/apply file-recipients ended-access",
   standby: "standby",
-  status: "status health metrics doctor diagnosis conditions monitoring label past-events slow-requests",
+  status:
+    "status service/deployment/ health metrics doctor diagnosis conditions monitoring label past-events slow-requests",
   storage:
     "src/storage/ test/fixtures/ saved-index stored-state -director faults/disk faults/paced faults/kill live-copy",
   tls: "tls cert x509 secure secret-ca",

@@ -11,7 +11,7 @@ import {
 } from "../../service/status/encryption-summary";
 import { availabilityConditions } from "../../service/status/conditions/availability";
 import { conditionCounts, isProblem } from "../../service/status/conditions/list";
-import { copyKind } from "../../service/status/last-backup";
+import { copyKind } from "../../service/snapshots/last-backup";
 import type { MemberReport as Member } from "../../service/status/report";
 import { canWrite } from "../../service/status/verdict-types";
 import { boolean } from "../../config/flag-types";

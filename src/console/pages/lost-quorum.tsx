@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 /** What the Overview page advises while this member cannot reach a quorum. */
-import { type Deployment, settingSteps, totalLossAdvice } from "../../service/status/advice";
+import { type Deployment, settingSteps, totalLossAdvice } from "../../service/deployment/advice";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { Instructions, LastResort, NextStep } from "../components/recovery";
 import { Prose } from "../components/prose";

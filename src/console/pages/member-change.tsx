@@ -3,7 +3,7 @@
 import { Problem } from "../../api/http/problem";
 import type { ChangePlan } from "../../service/managed/change-plan";
 import type { NamedChange } from "../../service/managed/state";
-import { hasPods } from "../../service/status/advice";
+import { hasPods } from "../../service/deployment/advice";
 import type { MemberView } from "../../service/status/cluster-status";
 import { NoticeBox, Section } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";

@@ -1,9 +1,9 @@
 /** @jsxImportSource #console */
 /** The page of one member: its state, its replication and its settings. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import { startWords } from "../../service/status/settings";
+import { startWords } from "../../service/deployment/settings";
 import type { MemberStatus } from "../../service/status/member-status";
-import { comparableSettings, type Setting } from "../../service/status/settings";
+import { comparableSettings, type Setting } from "../../service/deployment/settings";
 import { Problem } from "../../api/http/problem";
 import { Disclosure, Empty, NoticeBox, Section } from "../components/boxes";
 import { LinkButton } from "../components/button";

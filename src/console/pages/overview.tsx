@@ -2,10 +2,10 @@
 /** The console's home page. It shows the cluster's health and explains any problems. */
 import { type ConditionName, conditionTable } from "../../base/domain/condition-table";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
-import { replaceAdvice } from "../../service/status/advice";
+import { replaceAdvice } from "../../service/deployment/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { isProblem } from "../../service/status/conditions/list";
-import { isInDataDirectory, type LastBackup } from "../../service/status/last-backup";
+import { isInDataDirectory, type LastBackup } from "../../service/snapshots/last-backup";
 import type { MemberStatus, Posture } from "../../service/status/member-status";
 import { Disclosure, NoticeBox, Section } from "../components/boxes";
 import { Drawing } from "../components/drawing";

@@ -9,7 +9,7 @@ import {
   stateLabels,
 } from "../../service/status/member-state";
 import { clusterReport } from "../../service/status/collect-report";
-import { deployments } from "../../service/status/advice";
+import { deployments } from "../../service/deployment/advice";
 import { verdictCauses } from "../../service/status/verdict-types";
 import { causes } from "../../service/status/slowness";
 import { verdictKinds } from "../../service/status/verdict";

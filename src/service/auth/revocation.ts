@@ -7,7 +7,6 @@ import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
 import { rootName } from "../../state/auth/auth-table";
-import type { Backups } from "../backups/backups";
 import { checkRoot } from "./permissions";
 import { rulesNaming } from "./reused-names";
 
@@ -35,10 +34,15 @@ export interface Revocation {
   readonly backupText: string;
 }
 
+interface LogArchive {
+  /** Resolves with the reason why the latest writes are not backed up, or with undefined if they are. */
+  archiveNow(): Promise<string | undefined>;
+}
+
 export class RevocationService {
   constructor(
     private readonly member: MemberWith<"requests" | "state">,
-    private readonly backups: Pick<Backups, "archiveNow">,
+    private readonly backups: LogArchive,
     private readonly options: Pick<
       ServerOptions,
       "adminTokenFile" | "clientTls" | "jwt" | "managed" | "namesUsers"

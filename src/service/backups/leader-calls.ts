@@ -4,7 +4,7 @@ import { refuse } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
 import { oneOf } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
-import { answerOf } from "../status/other-member";
+import { answerOf } from "../other-member";
 
 type Host = MemberWith<"cluster">;
 

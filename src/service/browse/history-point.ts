@@ -3,12 +3,16 @@ import type { Call } from "../../api/call";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { type HistoryPoint, parseHistoryPoint, pointHint } from "../../base/domain/history-point";
 import { formatTime, parseAgeMs } from "../../base/text/time";
-import type { MomentInfo } from "../safeguards/moments";
-import type { ApiServices } from "../services";
+import type { MomentInfo, MomentService } from "../safeguards/moments";
+import type { HistoryService } from "./history";
 import { Problem } from "../../api/http/problem";
 
 export interface PointContext {
-  readonly services: Pick<ApiServices, "store" | "history" | "moments">;
+  readonly services: {
+    readonly store: { readonly revision: number; readonly compactedRevision: number };
+    readonly history: HistoryService;
+    readonly moments: MomentService;
+  };
   readonly call: Call;
   readonly nowMs: number;
   /** The zone of times that are written without one. Defaults to UTC. */

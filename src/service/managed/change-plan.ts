@@ -2,7 +2,7 @@
 import { type Facts, isExcluded, votersOf } from "../../member/managed/facts";
 import { decideChange, intendedNames } from "../../member/managed/named-change";
 import type { NamedChange } from "../../member/managed/protocol";
-import { deploymentOf, hasPods, replicasAdvice } from "../status/advice";
+import { deploymentOf, hasPods, replicasAdvice } from "../deployment/advice";
 import { finishTasks, type MachineTask, startTasks } from "./machine-tasks";
 import type { Model } from "./new-members";
 import { downNames, type ScalePlan, sizeWarnings, waitText } from "./state";

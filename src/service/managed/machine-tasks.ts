@@ -3,8 +3,8 @@ import { basename, dirname, relative } from "node:path";
 import { firstLabel } from "../../base/net/host-url";
 import { hostOfUrl } from "../../base/net/loopback";
 import { shellQuoted } from "../../base/text/shell-words";
-import { deploymentOf, hasPods, replaceAdvice, replicasAdvice } from "../status/advice";
-import { inheritedSettings, isCredentialFile, type Setting } from "../status/settings";
+import { deploymentOf, hasPods, replaceAdvice, replicasAdvice } from "../deployment/advice";
+import { inheritedSettings, isCredentialFile, type Setting } from "../deployment/settings";
 import {
   commandOf,
   freeNames,

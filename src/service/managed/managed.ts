@@ -7,7 +7,7 @@ import { shellQuoted } from "../../base/text/shell-words";
 import { awaitedNames, type Facts, placesOf, surplusOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import { deploymentOf, hasPods } from "../status/advice";
+import { deploymentOf, hasPods } from "../deployment/advice";
 import { type ChangePlan, nameProblem, planChange, tasksOf } from "./change-plan";
 import { newMembers } from "./machine-tasks";
 import type { Model, NewMembers } from "./new-members";

@@ -12,7 +12,7 @@ import {
   type Setting,
   splitAtName,
   startWords,
-} from "../status/settings";
+} from "../deployment/settings";
 
 export interface NewMembers {
   readonly instructions: readonly string[];

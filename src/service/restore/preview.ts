@@ -1,13 +1,20 @@
 /** What clients see of a preview. */
 import type { RestorePoint } from "../../backup/restore-plan";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
-import type { Target } from "../undelete/target";
 import type { RetainedKeys } from "./retained-keys";
 
 export type PreviewFacts = Pick<
   SnapshotFacts,
   "revision" | "keys" | "leases" | "users" | "roles" | "authEnabled" | "sha256"
 >;
+
+/** What the user of an undelete wants back. All names are binary strings. */
+export interface DeletionTarget {
+  readonly kind: "namespace" | "key" | "prefix";
+  readonly name: string;
+  /** For a namespace: the API server's `--etcd-prefix`. Needed only if several API servers have that namespace. */
+  readonly apiPrefix?: string | undefined;
+}
 
 /** The source that a preview was opened from. The console uses it to build the equivalent `keelson restore` command. */
 export type PreviewOrigin =
@@ -21,7 +28,7 @@ export type PreviewOrigin =
   | { readonly kind: "snapshot" | "file"; readonly name: string }
   | { readonly kind: "undo"; readonly restore: string }
   /** The keys of a deletion, which only `../undelete/undeletes.ts` can use. */
-  | { readonly kind: "deletion"; readonly target: Target };
+  | { readonly kind: "deletion"; readonly target: DeletionTarget };
 
 export interface Preview {
   readonly id: string;

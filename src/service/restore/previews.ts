@@ -29,7 +29,6 @@ import { readOnlyRefusalOf } from "../read-only";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import type { Target } from "../undelete/target";
 import {
   boundsOf,
   copyBack,
@@ -39,7 +38,7 @@ import {
   forecastCopy,
 } from "./copy-back";
 import { emptyGroup, type KeyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
-import { type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
+import { type DeletionTarget, type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { spaceOf } from "./quota-space";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { DoneRestore, Restored, Restores } from "./restores";
@@ -190,7 +189,7 @@ export class Previews {
   /** Starts a job that searches for a deletion. `find` returns where it has found the keys. */
   openDeletion(
     label: string,
-    target: Target,
+    target: DeletionTarget,
     call: Call,
     find: (load: DeletionLoad) => Promise<Required<Omit<Loaded, "facts">> & { readonly revision: number }>,
   ): Preview {

@@ -39,7 +39,7 @@ import type { Call, ServerStream } from "../../api/call";
 import { etcdClusterVersion, etcdLevel } from "../../base/version";
 import { waitIn } from "../../base/trace";
 import { discardsSnapshots } from "../../base/domain/copying-clients";
-import { noteDownload } from "../status/last-backup";
+import { noteDownload } from "../snapshots/last-backup";
 import { Gate } from "../../api/gate";
 import { checkRoot } from "../auth/permissions";
 

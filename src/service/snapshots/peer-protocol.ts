@@ -7,7 +7,7 @@ import type { MemberWith } from "../../member/member";
 import { decodeJson, encodeJson, HexId, oneOf } from "../../member/requests/peer-json";
 import { json, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
-import { answerOf } from "../status/other-member";
+import { answerOf } from "../other-member";
 import type { LocalSnapshots } from "./local-snapshots";
 import { InfoShape, type SnapshotInfo, type SnapshotVerdict, VerdictShape } from "./snapshot-info";
 

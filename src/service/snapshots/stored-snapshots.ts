@@ -4,7 +4,7 @@ import { hex16, type MemberId } from "../../base/ids";
 import { plural } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
-import { noteDownload } from "../status/last-backup";
+import { noteDownload } from "./last-backup";
 import { LocalSnapshots } from "./local-snapshots";
 import { answerSnapshotCalls, PeerSnapshots } from "./peer-protocol";
 import { pieceBytesMax, type SnapshotInfo, snapshotOwner, type SnapshotVerdict } from "./snapshot-info";

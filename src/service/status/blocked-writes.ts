@@ -2,7 +2,7 @@
 import { spanOf, written } from "../../base/text/format";
 import type { Stall, StallCause } from "../../member/stall-detector";
 import { isFreezeAlarm, unfreezeAdvice } from "../../base/domain/migration-freeze";
-import { type Deployment, freeSpaceAdvice } from "./advice";
+import { type Deployment, freeSpaceAdvice } from "../deployment/advice";
 import { type JudgedAlarm, type JudgedMember, named, type Obstacle } from "./verdict-types";
 
 const frozen: Obstacle = {

@@ -21,7 +21,7 @@ import {
   MemberStatusShape,
   OwnStatus,
 } from "./member-status";
-import { type Setting, SettingsShape } from "./settings";
+import { type Setting, SettingsShape } from "../deployment/settings";
 import { quotaEventsOf, quotaFindingsOf } from "./quota-findings";
 import { mergedEvents, reworded, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
@@ -29,8 +29,8 @@ import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
 import { assess, reportedConditions } from "./assess";
 import { idOf } from "../../member/managed/facts";
-import { type Deployment, deploymentOf } from "./advice";
-import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "./last-backup";
+import { type Deployment, deploymentOf } from "../deployment/advice";
+import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../snapshots/last-backup";
 import { managedStateOf, recordOf, type Wait } from "../managed/state";
 import { freshMs, type MemberView } from "./member-state";
 import type { ClusterView, ViewFacts } from "./cluster-view";

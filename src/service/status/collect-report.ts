@@ -1,11 +1,12 @@
 /** Asks the members for what the report of `report.ts` needs. */
 import type { Call } from "../../api/call";
-import type { ApiServices } from "../services";
+import type { Backups } from "../backups/backups";
+import type { ClusterStatus } from "./cluster-status";
 import { type ClusterReport, reportOf } from "./report";
 
 /** Polls all members. A thorough report also has their host details, and for root a new check of the backups. */
 export async function clusterReport(
-  { status, backups }: Pick<ApiServices, "status" | "backups">,
+  { status, backups }: { readonly status: ClusterStatus; readonly backups: Pick<Backups, "check"> },
   call: Call,
   isThorough: boolean,
 ): Promise<ClusterReport> {

@@ -4,7 +4,7 @@ import { plural } from "../../base/text/format";
 import { idleText, spentForceText } from "../../member/managed/lost-quorum";
 import type { IdlePeer } from "../../member/managed/protocol";
 import { addingIn, type ManagedState, waitText } from "../managed/state";
-import { type Deployment, hasPods, recoveryAdvice } from "./advice";
+import { type Deployment, hasPods, recoveryAdvice } from "../deployment/advice";
 import { type JudgedMember, named, type Remedies } from "./verdict-types";
 
 /** Managed mode's part of the verdict. */

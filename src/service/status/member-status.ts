@@ -31,7 +31,7 @@ import type { ActivitySources } from "./activity/own-report";
 import { RecentOutcomesShape } from "./activity/outcomes";
 import { methodKinds } from "./activity/sampler";
 import { byBusyTime } from "./activity/tally";
-import { comparableSettings, type Setting } from "./settings";
+import { comparableSettings, type Setting } from "../deployment/settings";
 import { type Pace, PaceShape } from "./slowness";
 
 type Host = MemberWith<

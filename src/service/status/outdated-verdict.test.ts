@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { outdatedQuorum } from "../../member/managed/lost-quorum";
 import type { ManagedState } from "../managed/state";
-import type { Deployment } from "./advice";
+import type { Deployment } from "../deployment/advice";
 import { judge } from "./verdict";
 import type { JudgedMember } from "./verdict-types";
 

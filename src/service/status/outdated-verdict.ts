@@ -4,7 +4,7 @@ import { listOf, plural } from "../../base/text/format";
 import { idleText, spentForceText } from "../../member/managed/lost-quorum";
 import { elsewhereAdvice, membersToStart, outdatedText } from "../../member/membership/outdated";
 import type { ManagedState } from "../managed/state";
-import { type Deployment, forceAdvice, totalLossAdvice } from "./advice";
+import { type Deployment, forceAdvice, totalLossAdvice } from "../deployment/advice";
 import { idlePeersIn, startAdvice } from "./managed-verdict";
 import { isFresh } from "./member-state";
 import { type JudgedMember, named, type Remedies } from "./verdict-types";

@@ -16,7 +16,7 @@ import { noBody, peerMethod, rawBytes } from "../../member/requests/peer-method"
 import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import { answerOf } from "./other-member";
+import { answerOf } from "../other-member";
 
 /** The answer is empty, unless the member is fenced. */
 export const pingMethod = peerMethod("ping", noBody, rawBytes, 1_000);

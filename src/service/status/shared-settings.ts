@@ -4,7 +4,7 @@ import { type Condition, failed, notChecked, verified, warning } from "../../bas
 import { keelsonVersion } from "../../base/version";
 import type { MemberWith } from "../../member/member";
 import { emptyObject, json, peerMethod } from "../../member/requests/peer-method";
-import { comparableSettings, type Setting } from "./settings";
+import { comparableSettings, type Setting } from "../deployment/settings";
 
 const conditionName = "shared-settings";
 const intervalMs = 5_000;

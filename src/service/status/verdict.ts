@@ -9,7 +9,7 @@ import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { outdatedText } from "../../member/membership/outdated";
 import type { ManagedState } from "../managed/state";
 import { fullVisibility, type Visibility } from "./activity/visibility";
-import { type Deployment, growAdvice, replaceAdvice, totalLossAdvice } from "./advice";
+import { type Deployment, growAdvice, replaceAdvice, totalLossAdvice } from "../deployment/advice";
 import { blockedWrites, stallOf } from "./blocked-writes";
 import { foreignPeersIn, isProblem, isUnhealthy, outcomeOf, reasonsOf } from "./conditions/list";
 import { failingRequests } from "./failing-requests";

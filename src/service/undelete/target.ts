@@ -5,13 +5,9 @@ import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../state/mvcc/scans";
 import { isKeyOfNamespace, namespaceKey } from "../../values/kubernetes/key-paths";
 import { plainLine } from "../../values/visible";
+import type { DeletionTarget } from "../restore/preview";
 
-export interface Target {
-  readonly kind: "namespace" | "key" | "prefix";
-  readonly name: string;
-  /** For a namespace: the API server's `--etcd-prefix`. Needed only if several API servers have that namespace. */
-  readonly apiPrefix?: string | undefined;
-}
+export type Target = DeletionTarget;
 
 /** How far back the backups are searched by default. */
 export const defaultSinceMs = 2 * 86_400_000;

@@ -19,7 +19,12 @@ import {
 import { findLeftovers, keyFileRisks, masterKeyOf } from "../../../service/status/encryption-risks";
 import { healthByDestination } from "../../../backup/health";
 import type { Records } from "../../../state/backup-records";
-import { lastBackupOf, lastSnapshotIn, placed, scheduledBackups } from "../../../service/status/last-backup";
+import {
+  lastBackupOf,
+  lastSnapshotIn,
+  placed,
+  scheduledBackups,
+} from "../../../service/snapshots/last-backup";
 import { withKeys } from "../../../state/database/sealer";
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";

@@ -7,7 +7,7 @@ import {
   AuthRoleDeleteRequestSchema,
   AuthRoleRevokePermissionRequestSchema,
 } from "../../../proto/gen/etcd/rpc_pb";
-import { grantPermission } from "../../../service/auth/grant-permission";
+import { grantPermission } from "../../../service/grant-permission";
 import type { Keys } from "../../../service/auth/permission-scope";
 import type { RoleView, UserView } from "../../../service/auth/rights";
 import { Problem } from "../../../api/http/problem";

@@ -3,7 +3,7 @@
 import { fromBinaryString } from "../../../base/bytes";
 import { hourMs } from "../../../base/text/duration";
 import type { Cause, SpaceService } from "../../../service/browse/space";
-import { compactionAdvice, type Deployment, settingName } from "../../../service/status/advice";
+import { compactionAdvice, type Deployment, settingName } from "../../../service/deployment/advice";
 import { fullIn, type Sizes as GrowthSizes } from "../../../service/status/growth";
 import type { MemberStatus } from "../../../service/status/member-status";
 import { Prose } from "../../components/prose";

@@ -13,7 +13,7 @@ import {
 import { conditionTable } from "../../../base/domain/condition-table";
 import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../../base/net/loopback";
 import { plural } from "../../../base/text/format";
-import { type Deployment, recoveryAdvice } from "../advice";
+import { type Deployment, recoveryAdvice } from "../../deployment/advice";
 import type { ClusterReport } from "../report";
 import { toleranceOf } from "../tolerance";
 import { canWrite, named, outOfService } from "../verdict-types";

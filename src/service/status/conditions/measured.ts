@@ -12,7 +12,7 @@ import {
 } from "../../../base/domain/condition";
 import { type ConditionName, conditionTable } from "../../../base/domain/condition-table";
 import { millisecondsOf, written } from "../../../base/text/format";
-import { type Deployment, tlsAdvice } from "../advice";
+import { type Deployment, tlsAdvice } from "../../deployment/advice";
 import { isFresh } from "../member-state";
 import type { MemberReport as Member, ReportFacts } from "../report";
 import { type JudgedMember, named } from "../verdict-types";

@@ -23,8 +23,8 @@ import {
   oddSizeAdvice,
   replaceAdvice,
   settingName,
-} from "../advice";
-import { type BackupPlace, copyKind, isInDataDirectory } from "../last-backup";
+} from "../../deployment/advice";
+import { type BackupPlace, copyKind, isInDataDirectory } from "../../snapshots/last-backup";
 import type { Figures } from "../report";
 
 const { backup, certificates, compaction, descriptors, disk, space } = conditionTable;

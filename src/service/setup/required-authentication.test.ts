@@ -9,8 +9,8 @@ import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { lastMigrationKind } from "../../state/migration";
 import { baselineKind } from "../../state/setup";
 import { RecordService } from "../records";
-import { SetupService } from "../setup/setup-service";
-import { RequiredAuthentication } from "./required";
+import { SetupService } from "./setup-service";
+import { RequiredAuthentication } from "./required-authentication";
 
 test.each([
   ["files", ""],

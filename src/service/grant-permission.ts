@@ -1,16 +1,16 @@
 /** Grants a permission for the console and REST. */
 import { create } from "@bufbuild/protobuf";
-import { type Call, decodeAnswer } from "../../api/call";
-import { StoreError } from "../../base/errors";
-import type { Permission_Type } from "../../proto/gen/etcd/auth_pb";
+import { type Call, decodeAnswer } from "../api/call";
+import { StoreError } from "../base/errors";
+import type { Permission_Type } from "../proto/gen/etcd/auth_pb";
 import {
   AuthRoleGrantPermissionRequestSchema,
   RangeRequestSchema,
   RangeResponseSchema,
-} from "../../proto/gen/etcd/rpc_pb";
-import type { KvService } from "../kv/kv";
-import type { AuthService } from "./auth";
-import { type Keys, warningOfGrant } from "./permission-scope";
+} from "../proto/gen/etcd/rpc_pb";
+import type { KvService } from "./kv/kv";
+import type { AuthService } from "./auth/auth";
+import { type Keys, warningOfGrant } from "./auth/permission-scope";
 
 /** Returns a warning if the keys are probably mistyped. The permission is granted either way. */
 export async function grantPermission(

@@ -9,8 +9,8 @@ import { RoleSchema } from "../../proto/gen/etcd/auth_pb";
 import { asRoot, rootName } from "../../state/auth/auth-table";
 import { lastMigrationKind } from "../../state/migration";
 import { baselineKind } from "../../state/setup";
-import type { Plan } from "../setup/section";
-import type { SetupService } from "../setup/setup-service";
+import type { Plan } from "./section";
+import type { SetupService } from "./setup-service";
 
 type Host = MemberWith<"onAuthChange" | "state">;
 

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { World } from "../../../test/sim/world";
-import { refuse } from "../../base/errors";
-import { leaseConditionsLevel, recordsLevel } from "../../base/feature-level";
-import type { Member } from "../../member/member";
-import { DeleteRangeRequestSchema, PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { LeaseService } from "../rpc/lease";
-import { FakeCall } from "../test-support";
+import { World } from "../../test/sim/world";
+import { refuse } from "../base/errors";
+import { leaseConditionsLevel, recordsLevel } from "../base/feature-level";
+import type { Member } from "../member/member";
+import { DeleteRangeRequestSchema, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { LeaseService } from "./rpc/lease";
+import { FakeCall } from "./test-support";
 import { TtlLeases } from "./ttl-leases";
 
 let world: World;

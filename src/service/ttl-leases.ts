@@ -4,14 +4,14 @@
  * below feature level 5, unused leases remain until they expire.
  */
 import { create } from "@bufbuild/protobuf";
-import type { Call } from "../../api/call";
-import { StoreError } from "../../base/errors";
-import { leaseConditionsLevel } from "../../base/feature-level";
-import type { LeaseId, Revision } from "../../base/ids";
-import type { MemberWith } from "../../member/member";
-import { LeaseGrantRequestSchema, RangeRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import { parseRecord } from "../../state/mvcc/record";
-import type { LeaseService } from "../rpc/lease";
+import type { Call } from "../api/call";
+import { StoreError } from "../base/errors";
+import { leaseConditionsLevel } from "../base/feature-level";
+import type { LeaseId, Revision } from "../base/ids";
+import type { MemberWith } from "../member/member";
+import { LeaseGrantRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
+import { parseRecord } from "../state/mvcc/record";
+import type { LeaseService } from "./rpc/lease";
 
 type Host = MemberWith<"state">;
 

@@ -4,8 +4,8 @@ import { scratchDir } from "../../../test/tools/server";
 import { checkSchedule } from "../../config/backups/schedule";
 import { healthByDestination } from "../../backup/health";
 import { recordsOf } from "../../backup/test-support";
-import { judgeBackup } from "./conditions/rules";
-import { findingOf } from "./doctor";
+import { judgeBackup } from "../status/conditions/rules";
+import { findingOf } from "../status/doctor";
 import { lastBackupOf, lastSnapshotIn, noteDownload, placed, scheduledBackups } from "./last-backup";
 
 test("a stored snapshot is a warning until one is downloaded, and a newer one does not hide the download", async () => {

@@ -1,6 +1,6 @@
 /** Turns a failed call to another member into an error for the client. */
-import { GrpcCode, StoreError } from "../../base/errors";
-import { PeerCallError } from "../../member/requests/peer-calls";
+import { GrpcCode, StoreError } from "../base/errors";
+import { PeerCallError } from "../member/requests/peer-calls";
 
 /** Awaits a call to another member. Converts a `PeerCallError` into the client error Unavailable. */
 export async function answerOf<Answer>(call: Promise<Answer>): Promise<Answer> {
