@@ -20,3 +20,28 @@ test.each([
 ])("%s is applied to its listener", (flags, options) => {
   expect(parseCommandLine(`${secure} ${flags}`.split(/\s+/), {})).toMatchObject({ options });
 });
+
+const resultOf = (line: string) => parseCommandLine(line.split(" "), {});
+const refusalWith = (text: string) => ({ kind: "refused", line: expect.stringContaining(text) });
+const secureCluster = "--peers=a,b,c --cluster-secret-file=s --secure";
+
+test("--secure warns of an allow list that a client can avoid by logging in with a password", () => {
+  const line = `${secureCluster} --client-cert-allowed-cn=a`;
+  expect(resultOf(line)).toMatchObject({ warnings: [expect.stringContaining("does not restrict clients")] });
+  expect(resultOf(`${line} --client-cert-auth`)).toMatchObject({ warnings: [] });
+  expect(resultOf(`${secureCluster} --client-crl-file=l`)).toMatchObject({ warnings: [] });
+});
+
+test("--secure does not compare the certificate of a peer with its address", () => {
+  expect(resultOf(secureCluster)).toMatchObject({ options: { peerTls: { checksClientAddress: false } } });
+});
+
+test("peers with auto TLS can have a CA if they present separate client certificates", () => {
+  const line = "--peer-auto-tls --peer-trusted-ca-file=a --peer-client-cert-file=x --peer-client-key-file=y";
+  expect(resultOf(line)).toMatchObject({ options: { peerTls: { needsClientCertificate: true } } });
+});
+
+test("a self-signed certificate is valid for at most 100 years", () => {
+  expect(resultOf("--auto-tls --self-signed-cert-validity=100").kind).toBe("server");
+  expect(resultOf("--auto-tls --self-signed-cert-validity=101")).toMatchObject(refusalWith("out of range"));
+});
