@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { clusterSizeMax } from "../member/managed/protocol";
 import { readArguments } from "./arguments";
 import { buildOptions } from "./complete-options";
+import { parseCommandLine } from "./parse";
 import type { ServerOptions } from "./server-options";
 
 function optionsOf(line: string, hostName = "Node-1.example.com"): ServerOptions {
@@ -99,6 +100,10 @@ describe("invalid flags are rejected", () => {
     ["--peers a,b --cluster-size 0", "--cluster-size: 0 is too small"],
     ["--peers a,b --listen-peer-urls http://127.0.0.1:0", "requires a fixed TCP port"],
     [`--peers a,b --name ${"n".repeat(254)}`, "--name: must not be longer"],
+    [
+      "--peers a,b --initial-advertise-peer-urls http://a:1,http://a:2,http://a:3,http://a:4,http://a:5",
+      "must not have more than 4 URLs",
+    ],
     ["--peers dns:db", "--cluster-size: is required"],
     ["--peers db", "--cluster-size: is required"],
     ["--peers ,", "--peers: the list is empty"],
@@ -110,6 +115,14 @@ describe("invalid flags are rejected", () => {
     ["--peers https://a:2380,https://b:2380", "requires peer TLS"],
   ])("%s", (line, message) => {
     expect(() => optionsOf(line)).toThrow(message);
+  });
+});
+
+test("a server without --peers refuses the variables that commands also accept, and names the alternative", () => {
+  const environment = { KEELSON_SECURE: "true", KEELSON_CLUSTER_SECRET_FILE: "cluster.secret" };
+  expect(parseCommandLine([], environment)).toMatchObject({
+    kind: "refused",
+    line: expect.stringContaining("export KEELSON_SECRET_FILE"),
   });
 });
 

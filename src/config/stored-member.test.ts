@@ -40,6 +40,14 @@ test("settings that name a member use the stored name", () => {
   expect(optionsOn("localhost", "--force-new-cluster-on=localhost").forceNewCluster).toBe(false);
 });
 
+test("on a renamed host, a member keeps the port of its entry, and the new host name also names it", () => {
+  store("default.keelson", { member: { name: "db-1" }, members });
+  expect(optionsOn("other", "--peers=db-1:2391,db-2:2392", "--force-new-cluster-on=other")).toMatchObject({
+    listenPeerEndpoints: [{ port: 2391 }],
+    forceNewCluster: true,
+  });
+});
+
 test("a note of release 0.5.0 cannot rule out swapped volumes, and a damaged one is ignored", () => {
   store("default.keelson", { member: { name: "db-1" } });
   expect([optionsOn("localhost").name, optionsOn("db-2").name]).toEqual(["db-1", "db-2"]);

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { messageOf } from "../../base/errors";
 import { firstLabel, urlOf } from "../../base/net/host-url";
 import { hostOfUrl, isLoopbackHost } from "../../base/net/loopback";
-import { advertisedAt } from "../../config/managed-flags";
+import { advertisedAt } from "../../config/rules/managed-urls";
 import {
   isUnspecified,
   type ManagedOptions,
