@@ -29,7 +29,7 @@ import {
   secureListenClientUrl,
 } from "./rules/managed-urls";
 import { clusterSizeOf, peerSourcesOf, warnOfRepeatedPeers, warnOfTooManyPeers } from "./rules/peer-list";
-import { isLoopback, isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
+import { isUnspecified, type ManagedOptions, type PeerSource } from "./server-options";
 import type { Setting, Settings } from "./settings";
 import { nameOfHost } from "./stored-member";
 
@@ -77,10 +77,6 @@ export function withManagedDefaults(
       storedPeerUrl: machine.stored?.peerUrl,
     },
   };
-}
-
-export function isLocalCluster(settings: Settings): boolean {
-  return new GivenSettings(settings).value("peers").every(isLoopback);
 }
 
 /** Derives the advertised URLs from the listeners, and returns which of them are provisional until the member starts. */

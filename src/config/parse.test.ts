@@ -343,6 +343,31 @@ describe("a flag is parsed", () => {
   });
 });
 
+test("listeners cannot share a port, with or without TLS, but each can ask for a free one", () => {
+  expect(refusedLine("--listen-metrics-urls https://localhost:2379")).toContain(
+    "already used by a client listener",
+  );
+  const { options } = serve(
+    "--listen-client-urls http://127.0.0.1:0 --listen-metrics-urls http://127.0.0.1:0",
+  );
+  expect(options.listenMetricsEndpoints).toMatchObject([{ port: 0 }]);
+});
+
+test("an empty list of origins or hosts allows any, as in etcd", () => {
+  expect(serve("--cors , --host-whitelist ,").options).toMatchObject({
+    corsOrigins: ["*"],
+    hostWhitelist: ["*"],
+  });
+});
+
+test("rotation of an audit log that is not a file gives a warning", () => {
+  const rotation = '--audit-log-rotation-config-json {"maxsize":1}';
+  expect(serve(rotation).warnings).toEqual([]);
+  expect(serve(`${rotation} --audit-log stdout`).warnings).toEqual([
+    expect.stringContaining("the audit log is not a file"),
+  ]);
+});
+
 describe("TLS settings", () => {
   const https = "https://127.0.0.1:2379";
   const usual = {
@@ -401,6 +426,12 @@ describe("TLS settings", () => {
       minVersion: "TLSv1.3",
     });
     expect(tls("--tls-max-version TLS1.2")).toMatchObject({ maxVersion: "TLSv1.2" });
+  });
+
+  test("allowed common names without TLS are accepted only in etcd's block of the file", () => {
+    const path = configFile("client-transport-security:\n  allowed-cn: [a]\n");
+    expect(serve(`--config-file ${path}`).options.clientTls).toBeUndefined();
+    expect(refusedLine("--client-cert-allowed-cn a")).toContain("requires client TLS");
   });
 
   test("the configuration file has the same blocks as etcd's", () => {

@@ -1,8 +1,9 @@
 /** Reads the server's command line, variables and configuration file. */
 import { readArguments } from "./arguments";
-import { buildOptions, refuseMissingFeatures } from "./complete-options";
+import { buildOptions } from "./complete-options";
 import { openConfigFile } from "./config-file";
 import { type FlagName, isOwnFlag } from "./flags";
+import { refuseMissingFeatures } from "./missing-features";
 import type { ServerOptions } from "./server-options";
 import { BadUsage, type Setting, type Settings } from "./settings";
 import { mergeFlagsOverVariables, type ReadVariables, readVariables } from "./variables";
