@@ -81,9 +81,18 @@ jobs:
       - uses: docker/setup-qemu-action@v3
       - uses: docker/setup-buildx-action@v3
       - name: Build the images without pushing them
-        run: npm run release:images -- --tag "$TAG" --repository "ghcr.io/$GITHUB_REPOSITORY"
+        run: |
+          mkdir -p dist/images
+          npm run --silent release:images -- --tag "$TAG" --repository "ghcr.io/$GITHUB_REPOSITORY" > dist/images/images.json
+      - uses: actions/upload-artifact@v4
+        with:
+          name: images
+          path: dist/images
+          overwrite: true
 
   # The only job with write permissions. A manual run skips it, even on a tag.
+  # It only signs and uploads what "files" has built. It has no checkout and installs no packages, because any code that
+  # runs here can use those permissions.
   publish:
     needs: [test, full, files]
     if: github.event_name == 'push'
@@ -97,52 +106,53 @@ jobs:
     env:
       TAG: ${{ github.ref_name }}
     steps:
-      - uses: actions/checkout@v5
-        with:
-          persist-credentials: false
-      - uses: actions/setup-node@v5
-        with:
-          node-version: 22
-          package-manager-cache: false
-      - run: npm ci
       - uses: actions/download-artifact@v5
         with:
           name: release
           path: dist/release
+      - uses: actions/download-artifact@v5
+        with:
+          name: images
+          path: dist/images
 
       - name: Sign the files
         uses: actions/attest-build-provenance@v3
         with:
           subject-checksums: dist/release/SHA256SUMS
 
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - name: Build and push the images
+      - name: Push the images
         id: images
+        working-directory: dist/images
         run: |
-          images=$(npm run --silent release:images -- --tag "$TAG" --repository "ghcr.io/$GITHUB_REPOSITORY" --push)
-          echo "list=$images" >> "$GITHUB_OUTPUT"
+          for stage in keelson etcd; do
+            name=$(jq -er --arg stage "$stage" '.[] | select(.stage == $stage) | .name' images.json)
+            tag=$(jq -er --arg stage "$stage" '.[] | select(.stage == $stage) | .tag' images.json)
+            skopeo copy --all --preserve-digests --digestfile digest "oci-archive:$stage.tar" "docker://$name:$tag"
+            echo "$stage-name=$name" >> "$GITHUB_OUTPUT"
+            echo "$stage-digest=$(cat digest)" >> "$GITHUB_OUTPUT"
+          done
       - name: Sign Keelson's image
         uses: actions/attest-build-provenance@v3
         with:
-          subject-name: ${{ fromJSON(steps.images.outputs.list)[0].name }}
-          subject-digest: ${{ fromJSON(steps.images.outputs.list)[0].digest }}
+          subject-name: ${{ steps.images.outputs.keelson-name }}
+          subject-digest: ${{ steps.images.outputs.keelson-digest }}
           push-to-registry: true
       - name: Sign the image in place of etcd's
         uses: actions/attest-build-provenance@v3
         with:
-          subject-name: ${{ fromJSON(steps.images.outputs.list)[1].name }}
-          subject-digest: ${{ fromJSON(steps.images.outputs.list)[1].digest }}
+          subject-name: ${{ steps.images.outputs.etcd-name }}
+          subject-digest: ${{ steps.images.outputs.etcd-digest }}
           push-to-registry: true
 
       - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
         run: |
           gh release create "$TAG" --verify-tag --title "Keelson ${TAG#v}" --notes-file dist/release/NOTES.md \
             dist/release/keelson-* dist/release/{LICENSE,THIRD-PARTY-NOTICES,SHA256SUMS}

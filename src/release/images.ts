@@ -1,10 +1,10 @@
 /**
  * `npm run release:images`: builds both images for amd64 and arm64 with `docker buildx`, from the output of
- * `release:files`. With `--push` it publishes them, and prints their names and digests as JSON.
+ * `release:files`. It writes them as OCI archives, or publishes them with `--push`, and prints their names and digests as JSON.
  */
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { keelsonVersion } from "../base/version";
 import { checkTag, executableName, type Image, releaseImages } from "./plan";
@@ -29,8 +29,8 @@ function writeBuildStage(releaseDirectory: string, context: string): void {
   }
 }
 
-/** Builds an image and returns its digest. An image that is not pushed has none. */
-function build({ stage, name, tag }: Image, releaseDirectory: string, push: boolean): string | undefined {
+/** Builds an image and returns its digest. `output` is the flag that tells `docker buildx` where to put it. */
+function build({ stage, name, tag }: Image, releaseDirectory: string, output: string): string | undefined {
   const folder = mkdtempSync(join(tmpdir(), "keelson-image-"));
   try {
     const metadata = join(folder, "metadata.json");
@@ -46,7 +46,7 @@ function build({ stage, name, tag }: Image, releaseDirectory: string, push: bool
       `--tag=${name}:${tag}`,
       `--label=org.opencontainers.image.version=${keelsonVersion}`,
       `--metadata-file=${metadata}`,
-      ...(push ? ["--push"] : []),
+      output,
       ".",
     ]);
     return (JSON.parse(readFileSync(metadata, "utf8")) as Record<string, string>)["containerimage.digest"];
@@ -55,19 +55,25 @@ function build({ stage, name, tag }: Image, releaseDirectory: string, push: bool
   }
 }
 
+function archiveOutput({ stage }: Image, directory: string): string {
+  mkdirSync(directory, { recursive: true });
+  return `--output=type=oci,dest=${resolve(directory, `${stage}.tar`)}`;
+}
+
 runScript(() => {
   const { values } = parseArgs({
     options: {
       tag: { type: "string" },
       repository: { type: "string" },
       from: { type: "string", default: "dist/release" },
+      out: { type: "string", default: "dist/images" },
       push: { type: "boolean", default: false },
     },
   });
   checkTag(required("--tag", values.tag), keelsonVersion);
   const built = releaseImages(required("--repository", values.repository), keelsonVersion).map((image) => ({
     ...image,
-    digest: build(image, values.from, values.push),
+    digest: build(image, values.from, values.push ? "--push" : archiveOutput(image, values.out)),
   }));
   process.stdout.write(`${JSON.stringify(built)}\n`);
 });

@@ -221,7 +221,7 @@ for word; do case $word in --build-context=build=*) cp -Rp "\${word#*=build=}/."
   const licenses = ["LICENSE", "THIRD-PARTY-NOTICES"];
   for (const name of [...Object.values(executables), ...licenses]) writeFileSync(join(folder, name), name);
   const flags = [tag, "--repository=example.com/Keelson", `--from=${folder}`];
-  script("images.ts", ...flags);
+  script("images.ts", ...flags, `--out=${folder}/images`);
   const { output } = script("images.ts", ...flags, "--push");
   expect(JSON.parse(output)).toEqual([
     { stage: "keelson", name: "example.com/keelson", tag: keelsonVersion, digest: "sha256:1" },
@@ -234,6 +234,12 @@ for word; do case $word in --build-context=build=*) cp -Rp "\${word#*=build=}/."
   ]);
   const lines = readFileSync(calls, "utf8").trim().split("\n");
   expect(lines.map((line) => line.includes("--push"))).toEqual([false, false, true, true]);
+  expect(lines.map((line) => /--output=(\S+)/.exec(line)?.[1])).toEqual([
+    `type=oci,dest=${folder}/images/keelson.tar`,
+    `type=oci,dest=${folder}/images/etcd.tar`,
+    undefined,
+    undefined,
+  ]);
   expect(lines.map((line) => /--platform=(\S+) --target=(\S+)/.exec(line)!.slice(1)).slice(2)).toEqual([
     ["linux/amd64,linux/arm64", "keelson"],
     ["linux/amd64,linux/arm64", "etcd"],

@@ -6,7 +6,7 @@ import { scripts, version } from "../../package.json";
 import { repositoryDir } from "../../test/tools/install";
 import { actionlintTool } from "../../test/tools/requirements";
 import { scratchDir } from "../../test/tools/server";
-import { executableName, optionalTargets, releaseTargets } from "./plan";
+import { executableName, optionalTargets, releaseImages, releaseTargets } from "./plan";
 
 const folder = join(repositoryDir, ".github/workflows");
 const workflows = readdirSync(folder).map((name) => join(folder, name));
@@ -26,7 +26,6 @@ test("the workflows call the checks, the test commands and the release scripts",
     "build",
     "check",
     "release:files",
-    "release:images",
     "release:images",
     "test",
     "test:ci",
@@ -105,6 +104,18 @@ test("a manual run builds the files and images, but has no write permission and 
   );
   const unconditional = filesSteps.filter((step) => !("if" in step));
   expect(JSON.stringify(unconditional)).toMatch(/release:files.*release:images/);
+});
+
+test("the job that may sign and push runs no code of the repository or of its dependencies", () => {
+  const steps: Step[] = jobs.publish.steps;
+  expect(new Set(steps.flatMap(({ uses }) => uses?.replace(/@.*/, "") ?? []))).toEqual(
+    new Set(["actions/download-artifact", "actions/attest-build-provenance", "docker/login-action"]),
+  );
+  const scripts = steps.flatMap(({ run }) => run ?? []).join("\n");
+  expect(scripts).not.toMatch(/\b(?:npm|npx|node|bun|bunx|buildx|curl|wget)\b|\.\//);
+  // It pushes each image that the script builds.
+  const stages = releaseImages("example.com/keelson", version).map(({ stage }) => stage);
+  expect(scripts).toContain(`for stage in ${stages.join(" ")}; do`);
 });
 
 test.each([
