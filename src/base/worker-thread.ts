@@ -9,7 +9,14 @@ interface JobRequest<Job> {
   readonly unwanted: Int32Array;
 }
 
+/** The caller's reply to a question of a running job. */
+type Reply =
+  | { readonly questionId: number; readonly ok: true; readonly outcome: unknown }
+  | { readonly questionId: number; readonly ok: false; readonly message: string };
+
 type JobAnswer<Details> =
+  /** The job is not finished. It needs something that only the caller's thread can do. */
+  | { readonly sequence: number; readonly questionId: number; readonly question: unknown }
   /** The job is not finished. Reports how much of it is done. */
   | { readonly sequence: number; readonly progress: { readonly done: number; readonly total: number } }
   | { readonly sequence: number; readonly ok: true; readonly outcome: unknown }
@@ -19,7 +26,11 @@ interface Waiting {
   resolve(outcome: unknown): void;
   reject(error: Error): void;
   readonly progress: ReportProgress | undefined;
+  readonly respond: Respond | undefined;
 }
+
+/** Handles the questions of a job. If it rejects, the job gets an error with the same message. */
+type Respond = (question: never) => Promise<unknown>;
 
 /**
  * Makes the error that the caller gets, since an error loses its class between threads. `details` come from
@@ -35,6 +46,7 @@ export class WorkerThread<Job, Details = never> {
   #sequence = 0;
   #answeredTo = 0;
   #closed: Error | undefined;
+  #hasEnded = false;
 
   constructor(
     private readonly worker: Worker,
@@ -43,7 +55,10 @@ export class WorkerThread<Job, Details = never> {
     worker.addEventListener("message", ({ data }: MessageEvent<JobAnswer<Details>>) => this.#answered(data));
     worker.addEventListener("error", ({ message }) => this.terminate(errorOf(message)));
     // A Worker may also end without an error message.
-    worker.addEventListener("close", () => this.#rejectAll(errorOf("the worker thread has exited")));
+    worker.addEventListener("close", () => {
+      this.#hasEnded = true;
+      this.#rejectAll(errorOf("the worker thread has exited"));
+    });
   }
 
   get isClosed(): boolean {
@@ -56,12 +71,12 @@ export class WorkerThread<Job, Details = never> {
     return this;
   }
 
-  run<Outcome>(job: Job, progress?: ReportProgress): Promise<Outcome> {
+  run<Outcome>(job: Job, progress?: ReportProgress, respond?: Respond): Promise<Outcome> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
     const sequence = ++this.#sequence;
     const request: JobRequest<Job> = { sequence, job, unwanted: this.#unwanted };
     return new Promise<Outcome>((resolve, reject) => {
-      this.#waiting.set(sequence, { resolve: resolve as Waiting["resolve"], reject, progress });
+      this.#waiting.set(sequence, { resolve: resolve as Waiting["resolve"], reject, progress, respond });
       this.worker.postMessage(request, []);
     });
   }
@@ -80,21 +95,39 @@ export class WorkerThread<Job, Details = never> {
   /** Rejects all waiting jobs, and terminates the Worker even in the middle of one. */
   terminate(error = this.errorOf("the worker thread was terminated")): void {
     this.#rejectAll(error);
-    this.worker.terminate();
+    this.#end();
   }
 
   #endWhenIdle(): void {
-    if (this.isClosed && this.#answeredTo === this.#sequence) this.worker.terminate();
+    if (this.isClosed && this.#answeredTo === this.#sequence) this.#end();
+  }
+
+  #end(): void {
+    this.#hasEnded = true;
+    this.worker.terminate();
   }
 
   #answered(answer: JobAnswer<Details>): void {
     const waiting = this.#waiting.get(answer.sequence);
     if ("progress" in answer) return waiting?.progress?.(answer.progress.done, answer.progress.total);
+    if ("question" in answer) return void this.#reply(answer.questionId, answer.question, waiting?.respond);
     this.#waiting.delete(answer.sequence);
     this.#answeredTo = answer.sequence;
     this.#endWhenIdle();
     if (answer.ok) waiting?.resolve(answer.outcome);
     else waiting?.reject(this.errorOf(answer.message, answer.details));
+  }
+
+  async #reply(questionId: number, question: unknown, respond: Respond | undefined): Promise<void> {
+    let reply: Reply;
+    try {
+      // A job that was closed must still get a reply, because the Worker is terminated only after it has ended.
+      if (respond === undefined) throw new Error("nobody is waiting for this job");
+      reply = { questionId, ok: true, outcome: await respond(question as never) };
+    } catch (error) {
+      reply = { questionId, ok: false, message: messageOf(error) };
+    }
+    if (!this.#hasEnded) this.worker.postMessage(reply, []);
   }
 
   /** Later jobs are rejected too, with the first such error. */
@@ -141,14 +174,32 @@ export class Moved {
   constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
 }
 
-export type Perform<Job> = (job: Job, tell: ReportProgress, unwanted: Int32Array) => unknown;
+/** Sends a question to the `respond` function with which the job was started. */
+export type Ask = (question: unknown) => Promise<unknown>;
+
+export type Perform<Job> = (job: Job, tell: ReportProgress, unwanted: Int32Array, ask: Ask) => unknown;
 
 /** The Worker's side: performs each job as it arrives. Jobs that return a promise may overlap. */
 export function serveJobs<Job>(perform: Perform<Job>, detailsOf?: (error: unknown) => unknown): void {
   const answer = (message: JobAnswer<unknown>, transfer: ArrayBuffer[] = []): void =>
     self.postMessage(message, transfer);
-  self.addEventListener("message", async (event: MessageEvent<JobRequest<Job>>) => {
-    const { sequence, job, unwanted } = event.data;
+  const questions = new Map<number, PromiseWithResolvers<unknown>>();
+  let lastQuestionId = 0;
+  const settle = (reply: Reply): void => {
+    const { resolve, reject } = questions.get(reply.questionId)!;
+    questions.delete(reply.questionId);
+    if (reply.ok) resolve(reply.outcome);
+    else reject(new Error(reply.message));
+  };
+  self.addEventListener("message", async ({ data }: MessageEvent<JobRequest<Job> | Reply>) => {
+    if ("questionId" in data) return settle(data);
+    const { sequence, job, unwanted } = data;
+    const ask: Ask = (question) => {
+      const replied = Promise.withResolvers<unknown>();
+      questions.set(++lastQuestionId, replied);
+      answer({ sequence, questionId: lastQuestionId, question });
+      return replied.promise;
+    };
     let told = "";
     const tell: ReportProgress = (done, total) => {
       // Limits progress messages to one per percent, plus the final one.
@@ -158,7 +209,7 @@ export function serveJobs<Job>(perform: Perform<Job>, detailsOf?: (error: unknow
       answer({ sequence, progress: { done, total } });
     };
     try {
-      const result = perform(job, tell, unwanted);
+      const result = perform(job, tell, unwanted, ask);
       // Post a synchronous result without yielding: it may be a view of a buffer that the next job overwrites.
       const outcome: unknown = result instanceof Promise ? await result : result;
       if (outcome instanceof Moved)
