@@ -10,7 +10,8 @@ import { type Report, reportOn } from "./report";
 import { type Generations, revocationsReport } from "./revocations";
 import { hasSameAuth } from "./source";
 import { memberComparisonOf } from "./source-members";
-import { isTooLarge, isTransient, type Store } from "./store";
+import { isTransient } from "./cluster-reader";
+import { isTooLarge, type Store } from "./store";
 import type { SourceSnapshot } from "./target";
 
 interface CheckOptions {

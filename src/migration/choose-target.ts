@@ -13,7 +13,8 @@ import { unfinishedMarkOf } from "./marks";
 import { resetTarget, type SaveTarget } from "./reset-target";
 import { StandbyTarget, standbyRecordIn } from "./standby/cut-over";
 import { standbySourceId } from "../state/standby/record";
-import { ignoring, type Store } from "./store";
+import { ignoring } from "./cluster-reader";
+import type { Store } from "./store";
 import { changedAfterChecks, type Display, type Target } from "./target";
 import {
   clustersRefusal,

@@ -7,7 +7,8 @@ import type { Revision } from "../base/ids";
 import { hashOfChanges } from "./hash-changes";
 import { hashOfSnapshot } from "./hash-snapshot";
 import { type Member, sleep } from "./ports";
-import { allKeys, callTimeoutMs, hashTimeoutMs, ignoring, isTransient, type Store } from "./store";
+import { allKeys, callTimeoutMs, hashTimeoutMs, ignoring, isTransient } from "./cluster-reader";
+import type { Store } from "./store";
 import type { Display, SourceSnapshot, Target } from "./target";
 
 /** "hashkv": etcd's HashKV, which includes history. "keys": the SHA-256 that `hashOfKeys` computes. */

@@ -15,7 +15,8 @@ import { type Changes, readHistory } from "./follower";
 import { LeaseKeeper } from "./lease-keeper";
 import { markedValues, markId, type MarkKind, unfinishedMarkOf } from "./marks";
 import { type LeaseTtls, ttlsOf } from "./source";
-import { answerOf, ignoring, inParallel, isTooLarge, type Store } from "./store";
+import { answerOf, ignoring, inParallel } from "./cluster-reader";
+import { isTooLarge, type Store } from "./store";
 import { changedAfterChecks, type Display, Superseded, type Target } from "./target";
 
 /** Limits for one transaction, chosen to fit etcd's default --max-txn-ops and --max-request-bytes. */

@@ -7,7 +7,8 @@ import { hashOfKeys } from "./compare";
 import { differences } from "./etcd-target";
 import { readHistory } from "./follower";
 import { compactionAfter } from "./source";
-import { ignoring, type Store } from "./store";
+import { ignoring } from "./cluster-reader";
+import type { Store } from "./store";
 
 /** Whether both clusters had the same keys at `revision`. False if either cannot read that revision. */
 export async function hadSameKeys(source: Store, store: Store, revision: Revision): Promise<boolean> {

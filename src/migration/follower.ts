@@ -5,7 +5,7 @@ import type { Revision } from "../base/ids";
 import type { ClientStream } from "../client/grpc-client";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { sleep } from "./ports";
-import { callTimeoutMs, isTransient, type Store, watchRequest } from "./store";
+import { callTimeoutMs, isTransient, type ClusterReader, watchRequest } from "./cluster-reader";
 
 /** The changes of one revision. A delete has version 0. */
 export type Changes = readonly KeyValue[];
@@ -36,7 +36,7 @@ function bytesOfChanges(changes: Changes): number {
 export class Follower {
   /** The size of all revisions that have arrived, as {@link bytesOfChanges} counts it. */
   deliveredBytes = 0;
-  readonly #source: Store;
+  readonly #source: ClusterReader;
   readonly #ended = new AbortController();
   #queue: KeyValue[][] = [];
   #queuedBytes = 0;
@@ -47,7 +47,7 @@ export class Follower {
   #taken = () => {};
 
   constructor(
-    source: Store,
+    source: ClusterReader,
     readonly after: Revision,
     { reconnects = true } = {},
   ) {
@@ -174,7 +174,7 @@ export class Follower {
 
 /** Visits the changes after revision `after`, at least up to `last`. Returns false if the history has a gap. */
 export async function readHistory(
-  store: Store,
+  store: ClusterReader,
   after: Revision,
   last: Revision,
   visit: (change: KeyValue) => unknown,

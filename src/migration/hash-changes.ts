@@ -4,7 +4,8 @@ import type { Revision } from "../base/ids";
 import type { Clock } from "../base/ports";
 import type { ClientStream } from "../client/grpc-client";
 import type { Member } from "./ports";
-import { callTimeoutMs, type Store, watchRequest } from "./store";
+import { callTimeoutMs, watchRequest } from "./cluster-reader";
+import type { Store } from "./store";
 
 /**
  * Returns a SHA-256 of the changes in (`after`, `last`], or undefined if they cannot be read. With `isExact`, it covers

@@ -5,7 +5,8 @@
 import { plural } from "../base/text/format";
 import type { LeaseId } from "../base/ids";
 import type { LeaseTtls } from "./source";
-import { ignoring, inParallel, type Store } from "./store";
+import { ignoring, inParallel } from "./cluster-reader";
+import type { Store } from "./store";
 
 const tickMs = 250;
 const renewTimeoutMs = 5_000;

@@ -20,7 +20,8 @@ import { FellBehind, Follower } from "./follower";
 import { LeaseCopier } from "./lease-copier";
 import { sleep, timeout } from "./ports";
 import { compactionAfter } from "./source";
-import { answerOf, callTimeoutMs, CorruptCluster, type Store } from "./store";
+import { answerOf, callTimeoutMs } from "./cluster-reader";
+import { CorruptCluster, type Store } from "./store";
 import { type SourceSnapshot, type StandbyControl, Superseded, type Target } from "./target";
 
 export interface LiveMigrationOptions extends AuthOptions {

@@ -5,7 +5,8 @@ import { resetSourceId } from "../state/migration";
 import type { BatchLimits } from "./importer";
 import { KeelsonTarget } from "./keelson-target";
 import { timeout } from "./ports";
-import { callTimeoutMs, type Store } from "./store";
+import { callTimeoutMs } from "./cluster-reader";
+import type { Store } from "./store";
 import type { Display } from "./target";
 
 /** Resolves when the target's state at `revision` is durable elsewhere. */

@@ -10,7 +10,8 @@ import { isSecure } from "../client/server-address";
 import { keysAt } from "../storage/etcd-files/corruption";
 import type { EtcdDatabase } from "../storage/etcd-files/database";
 import { keyText } from "./losses";
-import { callTimeoutMs, Store } from "./store";
+import { callTimeoutMs } from "./cluster-reader";
+import { Store } from "./store";
 
 const probeTimeoutMs = 5_000;
 const roundsMax = 3;

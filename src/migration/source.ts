@@ -18,9 +18,9 @@ import {
   inParallel,
   isTransient,
   unavailableMsMax,
-  type Store,
+  type ClusterReader,
   watchRequest,
-} from "./store";
+} from "./cluster-reader";
 
 /** TTLs in seconds. */
 export type LeaseTtls = ReadonlyMap<LeaseId, bigint>;
@@ -34,7 +34,7 @@ export interface DownloadOptions {
 
 /** Downloads and verifies a snapshot. The temporary file is encrypted, because the target may use encryption at rest. */
 export async function takeSnapshot(
-  source: Store,
+  source: ClusterReader,
   workDirectory: string,
   progress: Progress,
   { downloadsMax = 3, ...options }: DownloadOptions & { readonly downloadsMax?: number } = {},
@@ -76,7 +76,7 @@ async function download(pieces: AsyncIterable<Uint8Array>, path: string, keys: D
 }
 
 export async function* snapshotPieces(
-  store: Store,
+  store: ClusterReader,
   progress: Progress,
   { signal: given = store.signal, deadlineMs }: DownloadOptions = {},
 ): AsyncGenerator<Uint8Array, void> {
@@ -106,7 +106,7 @@ export async function* snapshotPieces(
  * True if the source's users and roles certainly still match `known`. The migration then need not read them again.
  * Reading them is expensive, because the password hashes are available only in a snapshot.
  */
-export async function hasSameAuth(source: Store, known: AuthContents | undefined): Promise<boolean> {
+export async function hasSameAuth(source: ClusterReader, known: AuthContents | undefined): Promise<boolean> {
   if (known === undefined) {
     const [{ users }, { roles }] = [await source.call("userList", {}), await source.call("roleList", {})];
     return users.length + roles.length === 0;
@@ -118,7 +118,7 @@ export async function hasSameAuth(source: Store, known: AuthContents | undefined
 
 /** Calls `attached` with one key of each lease that has keys. */
 export async function ttlsOf(
-  source: Store,
+  source: ClusterReader,
   ids: Iterable<LeaseId>,
   attached?: (key: Uint8Array, id: LeaseId) => void,
 ): Promise<LeaseTtls> {
@@ -135,7 +135,7 @@ export async function ttlsOf(
  * Returns the source's compacted revision if it is above `known`. To learn it without scanning the store, this starts a
  * watch at `known`. The source cancels the watch and reports `compactRevision`.
  */
-export async function compactionAfter(source: Store, known: Revision): Promise<Revision | undefined> {
+export async function compactionAfter(source: ClusterReader, known: Revision): Promise<Revision | undefined> {
   const revision = BigInt(Math.max(1, known));
   using deadline = timeout(source.clock, callTimeoutMs);
   const signal = AbortSignal.any([source.signal, deadline.signal]);

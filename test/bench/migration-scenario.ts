@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { GrpcClient, wasRefused } from "../../src/client/grpc-client";
 import { benchKey, benchValue } from "../../src/command/bench/requests";
-import { inParallel, isTransient } from "../../src/migration/store";
+import { inParallel, isTransient } from "../../src/migration/cluster-reader";
 import { keelsonCommand, startEtcd } from "../tools/server";
 import { processCpuMs } from "./load";
 import { type Bench, lower, type Scenario, serversOf } from "./scenario";

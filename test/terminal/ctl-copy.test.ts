@@ -4,7 +4,7 @@ import { copy, rename } from "../../src/command/ctl/copy";
 import { Session } from "../../src/command/ctl/session";
 import { loadCommand } from "../../src/command/commands";
 import { CommandLine } from "../../src/command/framework/command-line";
-import { allKeys } from "../../src/migration/store";
+import { allKeys } from "../../src/migration/cluster-reader";
 import { put, Stage, valuesOf } from "../compat/migration/support";
 import { startKeelson } from "../tools/server";
 

@@ -3,7 +3,7 @@ import { compareBytes } from "../../base/bytes";
 import { hex16 } from "../../base/ids";
 import { wasRefused } from "../../client/grpc-client";
 import type { RestClient } from "../../client/rest-client";
-import { allKeys } from "../../migration/store";
+import { allKeys } from "../../migration/cluster-reader";
 import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
 import { withQuery } from "../backup/common";
 import { Failure } from "../framework/failure";

@@ -2,7 +2,7 @@
 import { fromBinaryString } from "../../base/bytes";
 import { hourMs } from "../../base/text/duration";
 import type { StandbyRecord } from "../../state/standby/record";
-import { allKeys, ignoring } from "../store";
+import { allKeys, ignoring } from "../cluster-reader";
 import { firstKey } from "./host";
 import { versionOfKeyValue } from "./key-version";
 import { Diverged, pause, type Session } from "./session";

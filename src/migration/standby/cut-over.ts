@@ -6,7 +6,8 @@ import { standbyKind, type StandbyRecord, standbySourceId } from "../../state/st
 import type { BatchLimits } from "../importer";
 import { KeelsonTarget } from "../keelson-target";
 import { sleep, timeout } from "../ports";
-import { hashTimeoutMs, type Store } from "../store";
+import { hashTimeoutMs } from "../cluster-reader";
+import type { Store } from "../store";
 import type { Display, StandbyControl } from "../target";
 import { mayHaveOldPasswords, outdatedPasswordsWarning } from "../../state/standby/outdated-passwords";
 

@@ -7,7 +7,7 @@ import { isPartial, seenRevision, standbySourceId } from "../../state/standby/re
 import { FellBehind, type Follower } from "../follower";
 import { type BatchLimits, type ImportStore, Importer } from "../importer";
 import { type MigrationPorts, sleep } from "../ports";
-import { allKeys, ignoring } from "../store";
+import { allKeys, ignoring } from "../cluster-reader";
 import { AccessCopier } from "./access";
 import { Backlog, TooFarBehind } from "./backlog";
 import { KeyComparison } from "./compare";

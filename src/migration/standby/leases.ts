@@ -3,7 +3,7 @@ import { toBinaryString } from "../../base/bytes";
 import type { LeaseId } from "../../base/ids";
 import type { Changes } from "../follower";
 import { type LeaseTtls, ttlsOf } from "../source";
-import type { Store } from "../store";
+import type { ClusterReader } from "../cluster-reader";
 import type { Target } from "../target";
 
 /** Each TTL takes one request, and the source's writes are not applied meanwhile. */
@@ -20,7 +20,7 @@ export class StandbyLeases {
   readonly #witnessed = new Set<LeaseId>();
 
   constructor(
-    private readonly source: Store,
+    private readonly source: ClusterReader,
     private readonly target: Pick<Target, "grant" | "keepLeases">,
     granted: LeaseTtls,
   ) {

@@ -6,7 +6,7 @@ import { hex16 } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { Member } from "../../proto/gen/etcd/rpc_pb";
 import { sleep } from "../ports";
-import { isTransient } from "../store";
+import { isTransient } from "../cluster-reader";
 import type { AccessCopier } from "./access";
 import type { Backlog } from "./backlog";
 import { EndpointCheck } from "./endpoints";

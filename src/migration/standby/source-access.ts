@@ -5,7 +5,7 @@ import { RoleSchema, UserSchema } from "../../proto/gen/etcd/auth_pb";
 import { type AuthContents, rootName } from "../../state/auth/auth-table";
 import type { SourceAccess } from "../../state/standby/record";
 import { entriesOf } from "../kept-auth";
-import { ignoring, inParallel } from "../store";
+import { ignoring, inParallel } from "../cluster-reader";
 import type { StandbySource } from "./source";
 
 export interface AccessReading extends Pick<SourceAccess, "version" | "revision" | "isEnabled"> {

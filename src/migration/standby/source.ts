@@ -13,7 +13,7 @@ import {
 import type { ResponseHeader } from "../../proto/gen/etcd/rpc_pb";
 import type { MoveInResponse } from "../../proto/gen/keelson/move_pb";
 import { type MigrationPorts, sleep } from "../ports";
-import { answerOf, isTransient, Store, unavailableMsMax } from "../store";
+import { answerOf, ClusterReader, isTransient, unavailableMsMax } from "../cluster-reader";
 import { type SourceStatus, sourceStatusOf } from "./source-status";
 
 /** Besides these unary methods, a standby uses the streams Watch and Snapshot, and the query of `#queryKeelson`. */
@@ -42,7 +42,7 @@ export function unlessTransient(error: unknown): undefined {
   return undefined;
 }
 
-export class StandbySource extends Store {
+export class StandbySource extends ClusterReader {
   wasFrozen = false;
   /** While a snapshot is copied, timeouts and elections are retried, because another download would have to wait. */
   isCopying = false;
@@ -56,7 +56,7 @@ export class StandbySource extends Store {
     ports: MigrationPorts,
     public clusterId: string | undefined,
   ) {
-    super("--from", options, signal, undefined, ports);
+    super(options, signal, ports, ports.connect(options));
   }
 
   get endpoint(): string {
@@ -64,7 +64,7 @@ export class StandbySource extends Store {
   }
 
   /** With `timeoutMs`, the call never takes longer than that. Otherwise it waits while data arrives. */
-  override async call<Name extends MethodName>(
+  async call<Name extends MethodName>(
     name: Name,
     request: RequestOf<Name>,
     timeoutMs?: number,
@@ -97,14 +97,9 @@ export class StandbySource extends Store {
     }
   }
 
-  /** The messages of a migration name its flags, which a server does not have. */
-  override failure(error: unknown): unknown {
+  /** The engine adds the endpoint and the advice. */
+  failure(error: unknown): unknown {
     return error;
-  }
-
-  /** `Store` asks this before it falls back to a revision that is not linearizable. A standby must never use that. */
-  override async isFrozen(): Promise<boolean> {
-    return false;
   }
 
   /**

@@ -1,6 +1,6 @@
 /** What the tests of moves share. */
 import { GrpcClient, type Login } from "../../../src/client/grpc-client";
-import { allKeys } from "../../../src/migration/store";
+import { allKeys } from "../../../src/migration/cluster-reader";
 import { type Cluster, type ClusterMember, startCluster } from "../../tools/cluster";
 import { olderEtcdTools } from "../../tools/etcd";
 import { keelsonCommand, scratchDir, type Server, startEtcd } from "../../tools/server";

@@ -1,6 +1,6 @@
 /** A snapshot download over a slow link does not harm a real etcd. */
 import { expect, test } from "bun:test";
-import { inParallel } from "../../../src/migration/store";
+import { inParallel } from "../../../src/migration/cluster-reader";
 import { untilCondition } from "../../tools/conditions";
 import { type startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";

@@ -5,7 +5,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
-import { inParallel, watchRequest } from "../../../src/migration/store";
+import { inParallel, watchRequest } from "../../../src/migration/cluster-reader";
 import { untilCondition } from "../../tools/conditions";
 import { ensureReleased, testedReleases } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";

@@ -3,7 +3,7 @@ import { expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { GrpcClient } from "../../../src/client/grpc-client";
-import { allKeys } from "../../../src/migration/store";
+import { allKeys } from "../../../src/migration/cluster-reader";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
 import { keelsonCommand, scratchDir, type Server, startKeelson } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";

@@ -1,7 +1,8 @@
 /** One run of `keelson migrate`: its connections, and the errors with which it may end. */
 import { isRefusal } from "../../../src/base/errors";
 import { FellBehind } from "../../../src/migration/follower";
-import { answerOf, Store } from "../../../src/migration/store";
+import { answerOf } from "../../../src/migration/cluster-reader";
+import { Store } from "../../../src/migration/store";
 import { type CommandProcess, type Server, SimulatedClient } from "./client";
 
 export interface Run extends CommandProcess {

@@ -1,7 +1,7 @@
 /** Checks that a standby equals its source, and that it never destroys its copy. */
 import { create } from "@bufbuild/protobuf";
 import type { Revision } from "../../../src/base/ids";
-import { allKeys } from "../../../src/migration/store";
+import { allKeys } from "../../../src/migration/cluster-reader";
 import { RangeRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { StateMachine } from "../../../src/state/state-machine";
 import { modelRecord } from "../../model/kv-model";
