@@ -1,15 +1,16 @@
 /** Restores from an earlier backup and the archived log when the backup that a plan starts from is damaged. */
-import { BackupError, isDamage, MissingIdentity } from "../destination/backup-error";
+import { BackupError, isDamage, MissingIdentity, type RestoreFlag } from "../destination/backup-error";
 import { Catalog } from "./catalog";
 import { checkSegment } from "./encryption";
 import type { Backup } from "./manifest";
 import { UnusableBackup } from "./import-backup";
-import { earlierPlans, endOf, formatPreciseTime, type RestorePlan } from "./restore-plan";
+import { earlierPlans, endOf, flagForEndOf, formatPreciseTime, type RestorePlan } from "./restore-plan";
 import type { Segment } from "./segment";
 import { checkFile } from "../destination/checked";
 import type { Store } from "../destination/store";
 import { staleStateWarnings } from "./standby";
 import { outdatedPasswordsWarning } from "../state/standby/outdated-passwords";
+import type { Advice } from "../base/explained-error";
 
 interface Outcome<Result> {
   readonly result: Result;
@@ -58,14 +59,17 @@ export async function restoreWithFallback<Result>(
     const next = earlier.next().value;
     if (next?.reachesPoint !== true) {
       const advice = await newestRestorable(store, next === undefined ? [] : [next, ...earlier]);
-      throw new BackupError("damaged", `${damage.join("; ")}; ${advice}`);
+      throw new BackupError("damaged", { problem: damage.join("; "), advice });
     }
     tried = next.plan;
   }
 }
 
 /** Names the newest point of these plans whose files are intact. */
-async function newestRestorable(store: Store, plans: readonly { plan: RestorePlan }[]): Promise<string> {
+async function newestRestorable(
+  store: Store,
+  plans: readonly { plan: RestorePlan }[],
+): Promise<Advice<RestoreFlag>> {
   for (const { plan } of plans) {
     const { backup } = plan;
     if (!(await isIntact(() => checkFile(store, `${backup.name}.db`, backup)))) continue;
@@ -74,12 +78,13 @@ async function newestRestorable(store: Store, plans: readonly { plan: RestorePla
       if (!(await isIntact(() => checkSegment(store, segment)))) break;
       segments.push(segment);
     }
-    const { revision, time } = endOf({ ...plan, segments });
-    const flag = revision === backup.revision ? `--backup ${backup.name}` : `--to-revision ${revision}`;
-    return (
-      "the archived log does not cover the gap. The latest restorable point before the gap is revision " +
-      `${revision} at ${formatPreciseTime(Date.parse(time))}: use ${flag}`
-    );
+    const intact = { ...plan, segments };
+    const { revision, time } = endOf(intact);
+    return [
+      "the archived log does not cover the gap. The latest restorable point before the gap is revision ",
+      `${revision} at ${formatPreciseTime(Date.parse(time))}: use `,
+      flagForEndOf(intact),
+    ];
   }
   return "the backup series has no intact earlier backup";
 }

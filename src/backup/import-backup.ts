@@ -2,7 +2,7 @@
 import { rmSync } from "node:fs";
 import { noKeys } from "../base/crypto/data-keys";
 import type { ReportProgress } from "../base/ports";
-import { BackupError, isDamage } from "../destination/backup-error";
+import { BackupError, isDamage, type RestoreFlag } from "../destination/backup-error";
 import type { Store } from "../destination/store";
 import { Journal } from "../state/database/position";
 import { EtcdDatabase } from "../storage/etcd-files/database";
@@ -12,13 +12,14 @@ import { BadSnapshot, half, openUnfinishedDatabase } from "../storage/snapshot-f
 import { Spool } from "../storage/spool";
 import { readSnapshot, recordedHashOf } from "./encryption";
 import type { Backup } from "./manifest";
+import type { Explanation } from "../base/explained-error";
 
 const digestBytes = 32;
 
 /** A backup's snapshot is damaged or missing, or its log is ambiguous. `fallback.ts` then tries an earlier backup. */
 export class UnusableBackup extends BackupError {
-  constructor(message: string) {
-    super("damaged", message);
+  constructor(explanation: string | Explanation<RestoreFlag>) {
+    super("damaged", explanation);
   }
 }
 
@@ -58,6 +59,7 @@ export async function importBackup(
     );
   } catch (error) {
     rmSync(path, { force: true });
-    throw isDamage(error) || error instanceof BadSnapshot ? new UnusableBackup(error.message) : error;
+    if (isDamage(error)) throw new UnusableBackup(error);
+    throw error instanceof BadSnapshot ? new UnusableBackup(error.message) : error;
   }
 }

@@ -60,10 +60,16 @@ export class LogReplay {
       if (this.#cut !== undefined && done >= segments.length) this.#cut.isReached = true;
       if (entries instanceof BackupError) {
         if (this.#isAfterCut) continue;
-        throw new BackupError(
-          entries.kind,
-          `${entries.message}; to restore the latest intact point, use --to-revision ${state.revision}`,
-        );
+        const ownAdvice = entries.advice === undefined ? [] : [entries.advice, "; "];
+        throw new BackupError(entries.kind, {
+          problem: entries.problem,
+          advice: [
+            ownAdvice,
+            "to restore the latest intact point, use ",
+            { flag: "to-revision" },
+            ` ${state.revision}`,
+          ],
+        });
       }
       this.#enter(segment, entries);
       for (const entry of entries) {
@@ -91,10 +97,10 @@ export class LogReplay {
   #enter(segment: Segment, entries: readonly ArchivedEntry[]): void {
     this.#cut?.enter(segment);
     if (!this.#isAfterCut && !overlapAgrees(this.#previousEntries, entries)) {
-      throw new BackupError(
-        "damaged",
-        `${this.store.destination}/${pathOf(segment)} conflicts with the previous segment: two clusters have written to this series; restore a backup with --backup, or choose another --series`,
-      );
+      throw new BackupError("damaged", {
+        problem: `${this.store.destination}/${pathOf(segment)} conflicts with the previous segment: two clusters have written to this series`,
+        advice: ["restore a backup with ", { flag: "backup" }, ", or choose another ", { flag: "series" }],
+      });
     }
     if (entries.length > 0) this.#previousEntries = entries;
   }
@@ -125,12 +131,16 @@ export class LogReplay {
     // This call throws to restart the replay if a wrongly inferred deletion may have caused a digest mismatch.
     this.#omitted.compared(verdict === "confirmed");
     if (verdict === "other-digest") {
-      throw new BackupError(
-        "damaged",
-        `${this.store.destination}/${pathOf(segment)} replays differently than the cluster applied it (digest ` +
-          `${state.digest ?? "none"} instead of ${digest} at entry ${segment.lastIndex}); if the cluster is running, take a ` +
-          `new backup; to restore the latest point that matches, use --to-revision ${this.#confirmedRevision}`,
-      );
+      throw new BackupError("damaged", {
+        problem:
+          `${this.store.destination}/${pathOf(segment)} replays differently than the cluster applied it (digest ` +
+          `${state.digest ?? "none"} instead of ${digest} at entry ${segment.lastIndex})`,
+        advice: [
+          "if the cluster is running, take a new backup; to restore the latest point that matches, use ",
+          { flag: "to-revision" },
+          ` ${this.#confirmedRevision}`,
+        ],
+      });
     }
     this.#confirmedRevision = state.revision;
   }
@@ -138,18 +148,17 @@ export class LogReplay {
   #requireCertainTime(): void {
     const uncertain = this.#cut?.uncertainty(this.state);
     if (uncertain === undefined) return;
-    throw new BackupError(
-      "invalid",
-      `cannot restore ${pointText(this.plan.point)} from ${this.store.destination}: ${uncertaintyText(uncertain)}; specify a revision with --to-revision`,
-    );
+    throw new BackupError("invalid", {
+      problem: `cannot restore ${pointText(this.plan.point)} from ${this.store.destination}: ${uncertaintyText(uncertain)}`,
+      advice: ["specify a revision with ", { flag: "to-revision" }],
+    });
   }
 
   #mismatch(file: string): BackupError {
-    return new BackupError(
-      "damaged",
-      `${this.store.destination}/${file} does not match backup ${this.plan.backup.name}; use --backup to restore the ` +
-        "backup without the archived log",
-    );
+    return new BackupError("damaged", {
+      problem: `${this.store.destination}/${file} does not match backup ${this.plan.backup.name}`,
+      advice: ["use ", { flag: "backup" }, " to restore the backup without the archived log"],
+    });
   }
 }
 

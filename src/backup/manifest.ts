@@ -114,13 +114,10 @@ export function decodeManifest(file: string, bytes: Buffer): Backup {
   );
 }
 
-/** A file cannot be decoded. `problem` omits the advice, which does not apply when a restore skips the file. */
+/** A file cannot be decoded. The advice does not apply when a restore skips the file. */
 export class UnreadableFile extends BackupError {
-  constructor(
-    readonly problem: string,
-    advice: string,
-  ) {
-    super("damaged", `${problem}; ${advice}`);
+  constructor(problem: string, advice: string) {
+    super("damaged", { problem, advice });
   }
 }
 

@@ -66,7 +66,7 @@ export async function download(
       await file.writeFile(chunk);
     }
   } catch (error) {
-    throw isDamage(error) ? new UnusableBackup(error.message) : error;
+    throw isDamage(error) ? new UnusableBackup(error) : error;
   }
   await file.sync();
 }

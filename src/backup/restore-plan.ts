@@ -2,11 +2,12 @@
 import type { LogIndex, Revision } from "../base/ids";
 import { formatTime } from "../base/text/time";
 import { correctionWindowMs } from "../member/clock-sync";
-import { BackupError } from "../destination/backup-error";
+import { BackupError, type RestoreFlag } from "../destination/backup-error";
 import type { Contents, ManifestProblem } from "./catalog";
 import type { Backup } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import { pathOf, type Segment } from "./segment";
+import type { Advice } from "../base/explained-error";
 
 /** What to restore. Set at most one of `name`, `revision` and `timeMs`. The default is the newest restorable state. */
 export interface RestorePoint {
@@ -128,10 +129,10 @@ export function planRestore(destination: string, contents: Contents, point: Rest
   const choices = plans.map(
     ({ backup }) => `${backup.series} (${described(backup.revision, backup.takenAtMs)})`,
   );
-  throw new BackupError(
-    "invalid",
-    `${destination} contains backups of several clusters; choose one with --series: ${choices.join(", ")}`,
-  );
+  throw new BackupError("invalid", {
+    problem: `${destination} contains backups of several clusters`,
+    advice: ["choose one with ", { flag: "series" }, `: ${choices.join(", ")}`],
+  });
 }
 
 /** Plans a restore that ends with the log entry `untilIndex`, or earlier if `all` has a gap. */
@@ -149,6 +150,14 @@ export function endOf({ backup, segments }: RestorePlan): { revision: Revision; 
   };
 }
 
+/** The flag, with its value, that selects the end of the plan. */
+export function flagForEndOf(plan: RestorePlan): Advice<RestoreFlag> {
+  const { revision } = endOf(plan);
+  return revision === plan.backup.revision
+    ? [{ flag: "backup" }, ` ${plan.backup.name}`]
+    : [{ flag: "to-revision" }, ` ${revision}`];
+}
+
 /**
  * Checks that the plan restores the newest state. Throws if it stops at a gap in the archive, before newer segments.
  */
@@ -157,10 +166,10 @@ function requireNewest(destination: string, plan: RestorePlan, contents: Content
   const { lastIndex = backup.appliedIndex } = segments.at(-1) ?? {};
   if (!contents.segments.some((one) => one.series === backup.series && one.lastIndex > lastIndex))
     return plan;
-  throw new BackupError(
-    "damaged",
-    `${destination}: a segment of the archived log is missing; use --to-revision ${endOf(plan).revision} to restore up to the gap`,
-  );
+  throw new BackupError("damaged", {
+    problem: `${destination}: a segment of the archived log is missing`,
+    advice: ["use ", { flag: "to-revision" }, ` ${endOf(plan).revision} to restore up to the gap`],
+  });
 }
 
 /**
@@ -172,19 +181,20 @@ function withoutUnusable(
   plan: RestorePlan,
   problems: readonly ManifestProblem[],
 ): RestorePlan {
-  const { revision, time } = endOf(plan);
+  const { time } = endOf(plan);
   const skipped: string[] = [];
   for (const { file, message, withoutAdvice = message, isNewerFormat } of problems) {
     const { name = "", series } = parseFileName(file) ?? {};
     const takenAtMs = Date.parse(name.replace(/^(....)(..)(..T..)(..)(..Z).*/, "$1-$2-$3:$4:$5")) + 1_000;
     const mayHaveLaterWrites = series !== plan.backup.series || takenAtMs > Date.parse(time);
     if (mayHaveLaterWrites || isNewerFormat) {
-      const flag =
-        revision === plan.backup.revision ? `--backup ${plan.backup.name}` : `--to-revision ${revision}`;
-      throw new BackupError(
-        "damaged",
-        `${destination}: ${message}. The latest point that can still be restored is at ${formatPreciseTime(Date.parse(time))}: use ${flag}`,
-      );
+      throw new BackupError("damaged", {
+        problem: `${destination}: ${message}`,
+        advice: [
+          `The latest point that can still be restored is at ${formatPreciseTime(Date.parse(time))}: use `,
+          flagForEndOf(plan),
+        ],
+      });
     }
     if (takenAtMs > plan.backup.takenAtMs) skipped.push(`${destination}: ${withoutAdvice}`);
   }

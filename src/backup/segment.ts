@@ -82,10 +82,10 @@ export function checkEncryptedSegment(segment: Segment, file: Uint8Array): void 
 }
 
 function damageOf(segment: Segment): BackupError {
-  return new BackupError(
-    "damaged",
-    `${pathOf(segment)} is truncated or corrupt; restore to a point before it, or to a later backup`,
-  );
+  return new BackupError("damaged", {
+    problem: `${pathOf(segment)} is truncated or corrupt`,
+    advice: "restore to a point before it, or to a later backup",
+  });
 }
 
 export function encodeEntries(entries: readonly ArchivedEntry[]): Buffer {

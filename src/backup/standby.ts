@@ -22,17 +22,17 @@ export function requireSourceState(
   const failure = `cannot restore ${pointText(point)} from ${destination}`;
   if (standby.lacksCopy) {
     const reason = "the standby had missed revisions, and had not finished copying its source again";
-    throw new BackupError(
-      "invalid",
-      `${failure}: ${reason}; use --to-revision ${standby.record?.gap?.fromRevision}`,
-    );
+    throw new BackupError("invalid", {
+      problem: `${failure}: ${reason}`,
+      advice: ["use ", { flag: "to-revision" }, ` ${standby.record?.gap?.fromRevision}`],
+    });
   }
   const delay = point.timeMs === undefined ? undefined : standby.delayAt(point.timeMs);
   if (delay !== undefined)
-    throw new BackupError(
-      "invalid",
-      `${failure}: ${delayText(delay)}; specify a revision with --to-revision`,
-    );
+    throw new BackupError("invalid", {
+      problem: `${failure}: ${delayText(delay)}`,
+      advice: ["specify a revision with ", { flag: "to-revision" }],
+    });
 }
 
 /** A standby retains far more history than its source, and etcd does not compress it, so it would exceed etcd's quota. */

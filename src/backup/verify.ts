@@ -138,11 +138,12 @@ export async function trialRestore(
     if (state.revision !== recorded?.revision || state.compactedRevision !== recorded.compactRevision) return;
     const hash = hashOf();
     if (hash !== recorded.hash) {
-      throw new BackupError(
-        "damaged",
-        `${store.destination}: at revision ${recorded.revision}, the restored store has the hash ${hash}, ` +
-          `but the cluster recorded ${recorded.hash}; take a new backup`,
-      );
+      throw new BackupError("damaged", {
+        problem:
+          `${store.destination}: at revision ${recorded.revision}, the restored store has the hash ${hash}, ` +
+          `but the cluster recorded ${recorded.hash}`,
+        advice: "take a new backup",
+      });
     }
     matched = recorded;
   };

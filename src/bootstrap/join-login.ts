@@ -1,6 +1,6 @@
 /** Makes the RPCs of `--join`. If authentication is on, they need a login with the root role. */
 import { withContext } from "../base/attempt";
-import { GrpcClient, Unreachable } from "../client/grpc-client";
+import { GrpcClient, Unreachable, withoutEndpoint } from "../client/grpc-client";
 import { names } from "../client/names";
 import type { ClientTls } from "../client/tls";
 import { GrpcCode, StoreError } from "../base/errors";
@@ -34,7 +34,7 @@ export function callsAs(joinLogin: JoinLogin | undefined, tls: ClientTls, warn?:
       await client.logIn({ timeoutMs });
       return await client.call(method, request, { timeoutMs });
     } catch (error) {
-      throw asJoinError(error, url);
+      throw asJoinError(error);
     } finally {
       client.close();
     }
@@ -42,11 +42,11 @@ export function callsAs(joinLogin: JoinLogin | undefined, tls: ClientTls, warn?:
 }
 
 /** Anything but a status from the server is `unavailable`, so the join is retried. The log line has the URL already. */
-function asJoinError(error: unknown, url: string): unknown {
+function asJoinError(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
   const isOversized = error.code === GrpcCode.resourceExhausted && !error.definite;
   if (!(error instanceof Unreachable) && !isOversized) return error;
-  return new StoreError(GrpcCode.unavailable, error.message.replace(`${url}: `, ""), false);
+  return new StoreError(GrpcCode.unavailable, withoutEndpoint(error), false);
 }
 
 function passwordOf({ user, password, passwordFile }: JoinLogin, warn?: Warn): string {

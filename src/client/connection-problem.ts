@@ -1,5 +1,6 @@
 /** Turns connection errors into messages for users of `keelson` commands: what is wrong, and which flag fixes it. */
 import { isSecure } from "./server-address";
+import { certificateFlags, flagName, type FlagNames } from "./flag-names";
 
 const unknownCaCodes: ReadonlySet<string> = new Set([
   "UNABLE_TO_VERIFY_LEAF_SIGNATURE",
@@ -23,7 +24,7 @@ export function retryMsFor(error: unknown): number {
 }
 
 /** Explains in one sentence why a request or connection to `url` failed. */
-export function connectionProblem(error: unknown, url: string): string {
+export function connectionProblem(error: unknown, url: string, names?: FlagNames): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? String(error.code) : "";
   if (code === "ECONNREFUSED") return "connection refused";
@@ -33,13 +34,13 @@ export function connectionProblem(error: unknown, url: string): string {
   const message = error.message.replace(/\.? For more information, pass .*$/s, "");
   if (code === "ECONNRESET") {
     return isSecure(url)
-      ? `${message}; the server may require a client certificate that it trusts (--cert and --key)`
+      ? `${message}; the server may require a client certificate that it trusts (${certificateFlags(names)})`
       : `${message}; if the server requires TLS, use https://`;
   }
   if (!isSecure(url)) return message;
-  if ("isFromSecret" in error && error.isFromSecret === true) return secureModeProblem(code);
+  if ("isFromSecret" in error && error.isFromSecret === true) return secureModeProblem(code, names);
   if (unknownCaCodes.has(code)) {
-    return "the server's certificate is signed by an unknown CA; specify the CA certificate with --cacert";
+    return `the server's certificate is signed by an unknown CA; specify the CA certificate with ${flagName("cacert", names)}`;
   }
   if (code === "CERT_HAS_EXPIRED")
     return "the server's certificate or its CA certificate has expired; renew it";
@@ -56,21 +57,21 @@ export function connectionProblem(error: unknown, url: string): string {
   }
   if (code === "EPROTO" || code.startsWith("ERR_SSL_")) {
     return (
-      "the TLS handshake failed; the server may require a client certificate that it trusts (--cert and " +
-      "--key), or may not use TLS (http://)"
+      "the TLS handshake failed; the server may require a client certificate that it trusts " +
+      `(${certificateFlags(names)}), or may not use TLS (http://)`
     );
   }
   return message;
 }
 
 /** A server with `--secure` renews its certificate itself, so the cause is never an old file on the server. */
-function secureModeProblem(code: string): string {
+function secureModeProblem(code: string, names: FlagNames | undefined): string {
   if (code === "ERR_TLS_CERT_ALTNAME_INVALID")
     return "the server's certificate is not valid for this host; add the host to the members' --tls-san";
   if (code === "CERT_HAS_EXPIRED" || code === "CERT_NOT_YET_VALID")
     return "the server's certificate is not valid at this time; check the clocks of both machines";
   return (
-    "wrong or missing cluster secret: the server runs with --secure; pass its --cluster-secret-file, or the " +
-    'current ca.crt of "keelson credentials" as --cacert'
+    `wrong or missing cluster secret: the server runs with --secure; pass its ${flagName("cluster-secret-file", names)}, ` +
+    `or the current ca.crt of "keelson credentials" as ${flagName("cacert", names)}`
   );
 }

@@ -5,20 +5,44 @@ import { ConnectFailed, Connection } from "./grpc-connection";
 import { isSecure, serverAddressOf } from "./server-address";
 import type { Names } from "./names";
 import type { ClientTls, TlsOptions } from "./tls";
+import type { FlagNames } from "./flag-names";
 
 /** If an endpoint or address has not answered within this time, the next one is dialed in parallel. */
 const headStartMs = 150;
 const streamWindowBytes = 4 * 1024 ** 2;
 const dialTimeoutDefaultMs = 2000;
 
+/** Why one endpoint has not answered. */
+export interface EndpointFailure {
+  readonly endpoint: string;
+  readonly reason: string;
+}
+
 /**
- * No server answered. The message lists each endpoint with its error. `definite` is true if the request was never sent,
+ * No server answered. The message lists each endpoint with its reason. `definite` is true if the request was never sent,
  * so it cannot have taken effect.
  */
 export class Unreachable extends StoreError {
-  constructor(text: string, definite: boolean, code: GrpcCode = GrpcCode.unavailable) {
+  /** The message without the endpoint, for a caller that has only one and names it itself. */
+  readonly reason: string;
+
+  constructor(
+    failures: string | readonly EndpointFailure[],
+    definite: boolean,
+    code: GrpcCode = GrpcCode.unavailable,
+  ) {
+    const isText = typeof failures === "string";
+    const text = isText
+      ? failures
+      : failures.map(({ endpoint, reason }) => `${endpoint}: ${reason}`).join("; ");
     super(code, text, definite);
+    this.reason = !isText && failures.length === 1 ? failures[0]!.reason : text;
   }
+}
+
+/** The message of any error of a client that has only one endpoint, without that endpoint. */
+export function withoutEndpoint(error: unknown): string {
+  return error instanceof Unreachable ? error.reason : messageOf(error);
 }
 
 export interface DialOptions {
@@ -30,6 +54,8 @@ export interface DialOptions {
   readonly userAgent?: string;
   /** The error for a server that responds in another protocol. Default: advice for an etcd endpoint. */
   readonly otherProtocolError?: string;
+  /** The flags that error messages name. Default: those of `keelson ctl`. */
+  readonly flagNames?: FlagNames | undefined;
   /** Pings a server that is silent during a call, and closes the connection if the ping times out. */
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
@@ -66,7 +92,7 @@ async function readTls(tls: ClientTls = {}): Promise<TlsOptions> {
 
 async function open(
   endpoint: string,
-  { tls, dialTimeoutMs, keepAlive, names, userAgent, otherProtocolError }: DialOptions,
+  { tls, dialTimeoutMs, keepAlive, names, userAgent, otherProtocolError, flagNames }: DialOptions,
   signal: AbortSignal | undefined,
 ): Promise<Connection> {
   const secure = isSecure(endpoint);
@@ -78,6 +104,7 @@ async function open(
     keepAlive,
     userAgent,
     otherProtocolError,
+    flagNames,
   };
   if (names === undefined || "path" in target) return Connection.open(target, { ...options, signal });
   const errors: Error[] = [];

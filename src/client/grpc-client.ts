@@ -1,31 +1,20 @@
 /**
  * A typed client of etcd's gRPC API, used by Keelson's command-line tools. It supports several endpoints, streams, TLS
- * and login. A request that may have taken effect is sent again only if its method is in `repeatable`.
+ * and login. `retry-rules.ts` decides when a request is sent again.
  */
-import type { MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { tokenCharactersMax } from "../base/limits";
-import { GrpcCode, type RefusalName, refusals, StoreError } from "../base/errors";
+import { GrpcCode, StoreError } from "../base/errors";
 import { methodLayouts } from "../proto/gen/etcd/layouts";
-import type { Auth, Cluster, KV, Lease, Maintenance, Watch } from "../proto/gen/etcd/rpc_pb";
-import type { Move } from "../proto/gen/keelson/move_pb";
 import { encodeMessage } from "../proto/layout-codec";
-import { dial, type Dialed, type DialOptions, Unreachable } from "./dial";
+import { dial, type Dialed, type DialOptions, Unreachable, withoutEndpoint } from "./dial";
 import type { Metadata } from "./http2/request-headers";
 import { Responses } from "./responses";
 import { progressBytesMin } from "./stalls";
+import { flagName } from "./flag-names";
+import { type MethodName, type RequestOf, type ResponseOf, sendsFurtherRequests } from "./methods";
+import { isRepeatable, maySendAgain, needsNewLogin, retryDelayMs, wasRefused } from "./retry-rules";
 
-export { Unreachable };
-
-type Methods = (typeof KV)["method"] &
-  (typeof Watch)["method"] &
-  (typeof Lease)["method"] &
-  (typeof Cluster)["method"] &
-  (typeof Maintenance)["method"] &
-  (typeof Move)["method"] &
-  (typeof Auth)["method"];
-export type MethodName = keyof Methods;
-export type RequestOf<Name extends MethodName> = MessageInitShape<Methods[Name]["input"]>;
-export type ResponseOf<Name extends MethodName> = MessageShape<Methods[Name]["output"]>;
+export { type MethodName, type RequestOf, type ResponseOf, Unreachable, wasRefused, withoutEndpoint };
 
 export interface Login {
   readonly name: string;
@@ -78,48 +67,22 @@ export interface ClientStream<Name extends MethodName> extends AsyncIterable<Res
   cancel(): void;
 }
 
-/** Methods that may be sent twice without harm. */
-const repeatable: ReadonlySet<MethodName> = new Set<MethodName>([
-  "range",
-  "rangeStream",
-  "watch",
-  "leaseKeepAlive",
-  "leaseTimeToLive",
-  "leaseLeases",
-  "memberList",
-  "status",
-  "hash",
-  "hashKV",
-  "snapshot",
-  "authenticate",
-  "authStatus",
-  "userGet",
-  "userList",
-  "roleGet",
-  "roleList",
-  "moveIn",
-]);
-const retryFirstMs = 25;
-const retryLongestMs = 500;
 const timerLongestMs = 2 ** 31 - 1;
-
-/** Whether `error` is one of the server errors in `names`. Errors are compared by their message. */
-export function wasRefused(error: unknown, ...names: readonly RefusalName[]): boolean {
-  return error instanceof StoreError && names.some((name) => refusals[name].text === error.message);
-}
-
-/** The token is too old, or authentication was enabled after the client had found it off. */
-export const staleLoginTexts: readonly string[] = [
-  refusals.invalidAuthToken.text,
-  refusals.userEmpty.text,
-  refusals.authOldRevision.text,
-  // etcd 3.4's text for `authOldRevision`.
-  "auth: revision in header is old",
-];
 
 /** Some providers put white space after the "{" of the header, so their tokens do not begin with "eyJ". */
 export function isJwt(token: string): boolean {
   return /^e[wy][\w-]*\.[\w-]+\.[\w-]*$/.test(token);
+}
+
+function metadataOf({ metadata, requiresLeader }: CallOptions, token: string): Metadata {
+  return { ...metadata, ...(token !== "" && { token }), ...(requiresLeader && { hasleader: "true" }) };
+}
+
+interface PendingCall<Name extends MethodName> {
+  readonly name: Name;
+  readonly request: Buffer;
+  readonly options: CallOptions;
+  readonly isUnary: boolean;
 }
 
 /** State shared by all retries of one call. */
@@ -217,7 +180,7 @@ export class GrpcClient {
       if (given.length <= tokenCharactersMax) return given;
       // A server closes the connection if the headers are too large, which would look like an outage.
       throw new Error(
-        "the token in --token-file exceeds the limit of 16 KiB; configure the identity provider to include fewer groups or claims",
+        `the token in ${flagName("token-file", this.options.flagNames)} exceeds the limit of 16 KiB; configure the identity provider to include fewer groups or claims`,
       );
     }
     if (login === undefined) return "";
@@ -267,7 +230,7 @@ export class GrpcClient {
     try {
       return await Promise.race([
         ended,
-        this.#attempt(name, this.#encode(name, request), options, isUnary, attempts),
+        this.#attempt({ name, request: this.#encode(name, request), options, isUnary }, attempts),
       ]);
     } finally {
       clearInterval(timer);
@@ -285,91 +248,89 @@ export class GrpcClient {
   }
 
   #lost(name: MethodName, endpoint: string, reason: string, code?: GrpcCode): Unreachable {
-    const doubt = repeatable.has(name) ? "" : "; the request may still take effect";
-    return new Unreachable(`${endpoint}: ${reason}${doubt}`, false, code);
+    const doubt = isRepeatable(name) ? "" : "; the request may still take effect";
+    return new Unreachable([{ endpoint, reason: reason + doubt }], false, code);
   }
 
   #unreachable(code?: GrpcCode): Unreachable {
-    const causes = this.options.endpoints.map(
-      (one) => `${one}: ${this.#problems.get(one)?.cause ?? "request timed out"}`,
-    );
-    return new Unreachable(causes.join("; ") || "no endpoints are configured", true, code);
+    const failures = this.options.endpoints.map((endpoint) => ({
+      endpoint,
+      reason: this.#problems.get(endpoint)?.cause ?? "request timed out",
+    }));
+    return new Unreachable(failures.length > 0 ? failures : "no endpoints are configured", true, code);
   }
 
-  async #attempt<Name extends MethodName>(
-    name: Name,
-    request: Buffer,
-    options: CallOptions,
-    isUnary: boolean,
-    attempts: Attempts,
-  ) {
-    const [path = "", , typeName = ""] = methodLayouts[name]!.split(" ");
-    const { responseBytesMax: bytesMax = 2 ** 31 - 1, login } = this.options;
+  /** Sends the request until it has a response, or until a rule of `retry-rules.ts` forbids another attempt. */
+  async #attempt<Name extends MethodName>(call: PendingCall<Name>, attempts: Attempts) {
+    const { name, options } = call;
     let logins = 0;
     for (let failures = 0; ; failures++) {
       const token = name === "authenticate" ? "" : await this.#tokenFor(options);
       const dialed = await this.#connect();
       try {
         if (dialed === undefined || attempts.isOver) throw this.#unreachable();
-        const lost = (reason: string) => this.#lost(name, dialed.endpoint, reason);
-        const responses = new Responses<ResponseOf<Name>>({
-          typeName,
-          bytesMax,
-          inParts: options.inParts ?? false,
-          lost,
-          received: (bytes) => void (this.#receivedBytes += bytes),
-        });
-        const metadata = {
-          ...options.metadata,
-          ...(token !== "" && { token }),
-          ...(options.requiresLeader && { hasleader: "true" }),
-        };
-        const stream = await dialed.connection.openStream(path, responses, metadata).catch(() => undefined);
-        if (attempts.isOver) stream?.cancel();
-        if (stream === undefined || attempts.isOver) throw this.#unreachable();
-        responses.stream = stream;
-        attempts.responses = responses;
-        stream.send(request);
-        if (name !== "watch" && name !== "leaseKeepAlive") stream.finish();
-        const first = await responses.next();
-        if (first === undefined) throw lost("the response is empty");
-        // The gRPC status arrives after the response.
-        if (isUnary) await responses.next();
-        return { first, responses };
+        return await this.#send(call, dialed, token, attempts);
       } catch (error) {
         attempts.responses?.stop();
         attempts.responses = undefined;
         attempts.lastError = error;
         if (attempts.isOver || this.#closed) throw error;
-        if (
-          login !== undefined &&
-          error instanceof StoreError &&
-          staleLoginTexts.includes(error.message) &&
-          logins++ < 3
-        ) {
+        if (this.options.login !== undefined && needsNewLogin(error, logins)) {
+          logins++;
           this.#token = undefined;
           continue;
         }
-        if (!this.#mayRepeat(name, error, dialed, failures)) throw error;
+        if (!this.#mayRetry(name, error, dialed, failures)) throw error;
         if (dialed !== undefined) this.#preferOthers(dialed.endpoint);
-        await Bun.sleep(Math.min(retryFirstMs * 2 ** failures, retryLongestMs));
+        await Bun.sleep(retryDelayMs(failures));
         if (attempts.isOver) throw error;
       }
     }
   }
 
-  #mayRepeat(name: MethodName, error: unknown, dialed: Dialed | undefined, failures: number): boolean {
+  /** Sends the request once, and waits for its first response. */
+  async #send<Name extends MethodName>(
+    { name, request, options, isUnary }: PendingCall<Name>,
+    { endpoint, connection }: Dialed,
+    token: string,
+    attempts: Attempts,
+  ) {
+    const [path = "", , typeName = ""] = methodLayouts[name]!.split(" ");
+    const lost = (reason: string) => this.#lost(name, endpoint, reason);
+    const responses = new Responses<ResponseOf<Name>>({
+      typeName,
+      bytesMax: this.options.responseBytesMax ?? 2 ** 31 - 1,
+      inParts: options.inParts ?? false,
+      lost,
+      received: (bytes) => void (this.#receivedBytes += bytes),
+    });
+    const stream = await connection
+      .openStream(path, responses, metadataOf(options, token))
+      .catch(() => undefined);
+    if (attempts.isOver) stream?.cancel();
+    if (stream === undefined || attempts.isOver) throw this.#unreachable();
+    responses.stream = stream;
+    attempts.responses = responses;
+    stream.send(request);
+    if (!sendsFurtherRequests(name)) stream.finish();
+    const first = await responses.next();
+    if (first === undefined) throw lost("the response is empty");
+    // The gRPC status arrives after the response.
+    if (isUnary) await responses.next();
+    return { first, responses };
+  }
+
+  /** `dialed` is undefined if no endpoint could be reached. */
+  #mayRetry(name: MethodName, error: unknown, dialed: Dialed | undefined, failures: number): boolean {
     const { waitsForServer = false, endpoints } = this.options;
-    const mayRecover = (endpoint: string): boolean => {
-      const problem = this.#problems.get(endpoint);
-      return problem === undefined || performance.now() < problem.retryUntilMs;
-    };
-    if (dialed === undefined) return waitsForServer && endpoints.some(mayRecover);
-    const hasOthers = failures + 1 < endpoints.length;
-    if (wasRefused(error, "notSupportedForLearner") || (name === "watch" && wasRefused(error, "noLeader")))
-      return hasOthers;
-    if (!(error instanceof StoreError) || error.code !== GrpcCode.unavailable) return false;
-    return (error.definite || repeatable.has(name)) && (waitsForServer || hasOthers);
+    if (dialed === undefined) return waitsForServer && endpoints.some((one) => this.#mayRecover(one));
+    return maySendAgain(name, error, { waitsForServer, hasUntriedEndpoint: failures + 1 < endpoints.length });
+  }
+
+  /** False once connecting has failed for longer than its cause usually lasts. */
+  #mayRecover(endpoint: string): boolean {
+    const problem = this.#problems.get(endpoint);
+    return problem === undefined || performance.now() < problem.retryUntilMs;
   }
 
   /** Moves `endpoint` to the end of the dial order. Calls already running on it may finish. */

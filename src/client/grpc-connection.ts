@@ -11,6 +11,7 @@ import { type CallHandler, GrpcStream, type Stream } from "./grpc-stream";
 import { Http2ClientSession } from "./http2/client-session";
 import { NativeSocket } from "./http2/native-socket";
 import { encodeLiterals, type Metadata, RequestHeaderEncoder } from "./http2/request-headers";
+import type { FlagNames } from "./flag-names";
 
 export type { CallHandler, Stream };
 
@@ -31,6 +32,7 @@ interface ConnectionOptions {
   readonly userAgent?: string | undefined;
   /** Replaces the error for a server that responds in another protocol, whose advice is meant for etcd's endpoints. */
   readonly otherProtocolError?: string | undefined;
+  readonly flagNames?: FlagNames | undefined;
   readonly keepAlive?: { readonly intervalMs: number; readonly timeoutMs: number } | undefined;
 }
 
@@ -73,7 +75,7 @@ export class Connection {
     this.#session = new Http2ClientSession(
       new NativeSocket(target, (error) => {
         if (this.#failure === undefined) this.#socketError ??= error;
-        return connectionProblem(error, url);
+        return connectionProblem(error, url, options.flagNames);
       }),
       {
         budget,

@@ -1,13 +1,8 @@
 /** A watch that resumes after a reconnect, without missing or repeating an event. */
 import { GrpcCode, refusals, StoreError } from "../base/errors";
 import type { WatchCreateRequest, WatchResponse } from "../proto/gen/etcd/rpc_pb";
-import {
-  type CallOptions,
-  type ClientStream,
-  type GrpcClient,
-  staleLoginTexts,
-  wasRefused,
-} from "./grpc-client";
+import { type CallOptions, type ClientStream, type GrpcClient, wasRefused } from "./grpc-client";
+import { staleLoginTexts } from "./retry-rules";
 
 export type WatchWish = Partial<Omit<WatchCreateRequest, "$typeName" | "$unknown">>;
 

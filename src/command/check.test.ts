@@ -50,7 +50,7 @@ test("reports configuration file line numbers, optionally as JSON", () => {
 
 test("an invalid setting is also reported in JSON output", () => {
   const problem = "unknown flag --nmae; did you mean --name?";
-  const refused = { kind: "refused", line: `keelson: ${problem}`, exitCode: 2 } as const;
+  const refused = { kind: "refused", line: `keelson: ${problem}`, reason: problem, exitCode: 2 } as const;
   const json = { settings: [], warnings: [], problem };
   for (const form of [["-w", "json"], ["--write-out=json"]])
     expect(parseCommandLine(["--check", ...form, "--nmae=a"], {})).toEqual({ ...refused, json });

@@ -11,6 +11,7 @@ import { boolean } from "../config/flag-types";
 import type { Environment } from "../config/parse";
 import { secret } from "../config/secret-settings";
 import { directory, file, flag, textAs } from "./framework/flag";
+import { type ConnectionFlag, flagName } from "../client/flag-names";
 
 export const endpointDefault = "127.0.0.1:2379";
 
@@ -81,15 +82,21 @@ export async function readConnection(
   warn: (line: string) => void,
   passwordPrompt = "Password: ",
 ): Promise<ClientOptions> {
-  const setting = (name: string, given: string | boolean | undefined): Setting | undefined =>
-    given === undefined ? variableOf(name, environment) : { text: String(given), shownAs: `--${name}` };
+  const { flagNames } = flags;
+  const setting = (name: ConnectionFlag, given: string | boolean | undefined): Setting | undefined =>
+    given === undefined
+      ? variableOf(name, environment)
+      : { text: String(given), shownAs: flagName(name, flagNames) };
   const plain = setting("insecure-transport", flags.insecureTransport);
   const prefersTls =
     (["cacert", "cert", "key"] as const).some((name) => setting(name, flags[name])?.text) ||
     Boolean(setting("cluster-secret-file", flags.clusterSecretFile)?.text) ||
     Boolean(setting("certs-dir", flags.certsDir)?.text) ||
     (plain !== undefined && !inPlace(plain.shownAs, () => boolean.parse(plain.text)));
-  const listed = setting("endpoints", flags.endpoints) ?? { text: endpointDefault, shownAs: "--endpoints" };
+  const listed = setting("endpoints", flags.endpoints) ?? {
+    text: endpointDefault,
+    shownAs: flagName("endpoints", flagNames),
+  };
   const endpoints = inPlace(listed.shownAs, () => parseClientEndpoints(listed.text, prefersTls));
   const tls = endpoints.some(isSecure)
     ? new (await import("../config/client-tls")).ClientTlsSettings(flags, environment).checked(warn)
@@ -103,14 +110,16 @@ export async function readConnection(
     setting("password", flags.password)?.text,
     passwordPrompt,
   );
-  const token = flags.tokenFile ? await readToken(flags.tokenFile) : undefined;
-  return { endpoints, tls, dialTimeoutMs, login, token };
+  const token = flags.tokenFile
+    ? await readToken(flags.tokenFile, flagName("token-file", flagNames))
+    : undefined;
+  return { endpoints, tls, dialTimeoutMs, login, token, flagNames };
 }
 
-async function readToken(path: string): Promise<() => string> {
+async function readToken(path: string, shownAs: string): Promise<() => string> {
   const { followTokenFile } = await import("./token-file");
   try {
-    return followTokenFile(path, "--token-file");
+    return followTokenFile(path, shownAs);
   } catch (error) {
     throw new BadUsage(messageOf(error));
   }

@@ -123,7 +123,7 @@ async function ownOptions(
   if (itsCommand?.kind === "server") return itsCommand.options;
   const parsed = parseCommandLine(["server", ...flags], environment);
   if (parsed.kind === "server") return parsed.options;
-  if (parsed.kind === "refused") throw new BadUsage(parsed.line.replace(/^keelson: /, ""));
+  if (parsed.kind === "refused") throw new BadUsage(parsed.reason);
   throw new BadUsage("only server flags, --endpoints and --write-out are accepted");
 }
 

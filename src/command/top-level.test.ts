@@ -108,6 +108,7 @@ test.each([
     kind: "refused",
     exitCode: 2,
     line: expect.stringContaining(expected),
+    reason: expect.not.stringMatching(/^keelson:/),
   });
 });
 

@@ -5,6 +5,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { BadValue } from "./flag-types";
+import { certificateFlags, flagName, type FlagNames } from "../client/flag-names";
 
 export interface TlsPaths {
   readonly certFile: string;
@@ -41,17 +42,20 @@ export function memberPathsIn(directory: string, choice: MemberChoice): MemberPa
 }
 
 /** The CA of the servers, or undefined if the directory has none. Throws {@link BadValue}. */
-export function clientCaIn(directory: string): string | undefined {
+export function clientCaIn(directory: string, flagNames?: FlagNames): string | undefined {
   const { layout, names } = contentsOf(directory);
   if (names.includes("ca.crt")) return join(directory, "ca.crt");
   if (layout === "secret") return undefined;
-  throw new BadValue(`${join(directory, "ca.crt")} not found; add the CA certificate, or pass --cacert`);
+  throw new BadValue(
+    `${join(directory, "ca.crt")} not found; add the CA certificate, or pass ${flagName("cacert", flagNames)}`,
+  );
 }
 
 /** The certificate that a client presents, or undefined if the directory has none. Throws {@link BadValue}. */
 export function clientPairIn(
   directory: string,
   user: string | undefined,
+  flagNames?: FlagNames,
 ): Omit<TlsPaths, "caFile"> | undefined {
   const { layout, names } = contentsOf(directory);
   if (layout !== "issuer") return pathsOf(directory, layout === "secret" ? "tls" : "server");
@@ -63,7 +67,7 @@ export function clientPairIn(
   if (preferred === undefined && clients.length > 1) {
     const files = clients.map((name) => `${name}.crt`).join(", ");
     throw new BadValue(
-      `${directory} has several client certificates (${files}); choose one with --cert and --key`,
+      `${directory} has several client certificates (${files}); choose one with ${certificateFlags(flagNames)}`,
     );
   }
   return pathsOf(directory, preferred ?? clients[0]!);

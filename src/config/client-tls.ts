@@ -12,6 +12,7 @@ import { secretFileVariable } from "./client-endpoints";
 import { boolean } from "./flag-types";
 import { BadUsage, inPlace, type Setting } from "./bad-usage";
 import { admitted } from "./secret-settings";
+import { certificateFlags, type ConnectionFlag, flagName, type FlagNames } from "../client/flag-names";
 
 /** The values of the TLS flags of a command. */
 export interface ClientTlsFlags {
@@ -23,6 +24,8 @@ export interface ClientTlsFlags {
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   readonly insecureSkipTlsVerify?: boolean | undefined;
+  /** Set if the command has its own names for these flags. */
+  readonly flagNames?: FlagNames | undefined;
 }
 
 /** A command's TLS settings, from its flags or else from ETCDCTL_* variables. Empty values count as not set. */
@@ -34,11 +37,18 @@ export class ClientTlsSettings {
   readonly #secretFile: string | undefined;
   readonly #user: string | undefined;
   readonly #insecureSkipVerify: boolean;
+  readonly #flagNames: FlagNames | undefined;
 
   /** Throws {@link BadUsage} if an environment variable has an invalid value. */
   constructor(flags: ClientTlsFlags, environment: Readonly<Record<string, string | undefined>>) {
-    const setting = (name: string, given: string | undefined, variable: string): Setting | undefined => {
-      const [text, shownAs] = given === undefined ? [environment[variable], variable] : [given, `--${name}`];
+    this.#flagNames = flags.flagNames;
+    const setting = (
+      name: ConnectionFlag,
+      given: string | undefined,
+      variable: string,
+    ): Setting | undefined => {
+      const [text, shownAs] =
+        given === undefined ? [environment[variable], variable] : [given, flagName(name, flags.flagNames)];
       return text ? { text: admitted(name === "key" ? "file" : "public-file", text), shownAs } : undefined;
     };
     this.#ca = setting("cacert", flags.cacert, "ETCDCTL_CACERT");
@@ -76,19 +86,19 @@ export class ClientTlsSettings {
     const hasPair = (this.#certificate ?? this.#key ?? this.#secretFile) !== undefined;
     const [certificate, key] = hasPair ? [this.#certificate, this.#key] : this.#pairInDirectory();
     if (ca !== undefined) readIn(ca, (path) => readCas(path, undefined, warn));
-    if (certificate !== undefined || key !== undefined) checkPair(certificate, key, warn);
+    if (certificate !== undefined || key !== undefined) checkPair(certificate, key, warn, this.#flagNames);
     return {
       caFile: ca?.text,
       certFile: certificate?.text,
       keyFile: key?.text,
       insecureSkipVerify: this.#insecureSkipVerify,
-      ...(this.#secretFile !== undefined && { secrets: secretsIn(this.#secretFile) }),
+      ...(this.#secretFile !== undefined && { secrets: secretsIn(this.#secretFile, this.#flagNames) }),
     };
   }
 
   #caInDirectory(): Setting | undefined {
     if (this.#directory === undefined) return undefined;
-    const text = readIn(this.#directory, clientCaIn);
+    const text = readIn(this.#directory, (directory) => clientCaIn(directory, this.#flagNames));
     return text === undefined ? undefined : { ...this.#directory, text };
   }
 
@@ -96,16 +106,17 @@ export class ClientTlsSettings {
     if (this.#directory === undefined) return [];
     const { shownAs } = this.#directory;
     return readIn(this.#directory, (directory) => {
-      const pair = clientPairIn(directory, this.#user);
+      const pair = clientPairIn(directory, this.#user, this.#flagNames);
       const files = pair === undefined ? [] : [pair.certFile, pair.keyFile];
-      return files.map((file) => ({ text: requireFile(file, "add it, or pass --cert and --key"), shownAs }));
+      const advice = `add it, or pass ${certificateFlags(this.#flagNames)}`;
+      return files.map((file) => ({ text: requireFile(file, advice), shownAs }));
     });
   }
 }
 
-function secretsIn(path: string): CaSecrets {
+function secretsIn(path: string, names: FlagNames | undefined): CaSecrets {
   try {
-    return readRandomSecrets(path);
+    return readRandomSecrets(path, undefined, flagName("cluster-secret-file", names));
   } catch (error) {
     throw new BadUsage(messageOf(error));
   }
@@ -115,11 +126,14 @@ function checkPair(
   certificate: Setting | undefined,
   key: Setting | undefined,
   warn: (line: string) => void,
+  names: FlagNames | undefined,
 ): void {
   if (certificate === undefined)
-    throw new BadUsage(`${key!.shownAs} requires --cert with the matching certificate`);
+    throw new BadUsage(`${key!.shownAs} requires ${flagName("cert", names)} with the matching certificate`);
   if (key === undefined)
-    throw new BadUsage(`${certificate.shownAs} requires --key with the matching private key`);
+    throw new BadUsage(
+      `${certificate.shownAs} requires ${flagName("key", names)} with the matching private key`,
+    );
   const own = readIn(certificate, readCertificates)[0]!;
   if (!own.x509.checkPrivateKey(readIn(key, readPrivateKey))) {
     throw new BadUsage(

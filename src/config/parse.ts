@@ -32,6 +32,8 @@ export type ParsedCommand =
   | {
       readonly kind: "refused";
       readonly line: string;
+      /** `line` without the name of the program, for a command that reports the error as its own. */
+      readonly reason: string;
       readonly exitCode: 2;
       /** The error as JSON, if that was requested. */
       readonly json?: object;
@@ -45,7 +47,8 @@ export function isProgramName(word: string): boolean {
 }
 
 export function refusal(message: string): Extract<ParsedCommand, { kind: "refused" }> {
-  return { kind: "refused", line: `keelson: ${new BadUsage(message).message}`, exitCode: 2 };
+  const reason = new BadUsage(message).message;
+  return { kind: "refused", line: `keelson: ${reason}`, reason, exitCode: 2 };
 }
 
 /**

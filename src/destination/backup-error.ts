@@ -1,6 +1,12 @@
 /** The expected failures of backups. Each message is one line that says what is wrong and what to do. */
+import { ExplainedError, type Explanation } from "../base/explained-error";
 
-export class BackupError extends Error {
+/** The flags that select what is restored. Messages name them as `keelson snapshot restore` does. */
+export type RestoreFlag = "backup" | "identity" | "series" | "to-revision";
+
+export type BackupFailure = Explanation<RestoreFlag> & Pick<BackupError, "kind">;
+
+export class BackupError extends ExplainedError<RestoreFlag> {
   override readonly name = "BackupError";
 
   constructor(
@@ -11,11 +17,16 @@ export class BackupError extends Error {
      * - `unavailable`: the destination cannot be read or written.
      */
     readonly kind: "invalid" | "missing" | "damaged" | "unavailable",
-    message: string,
+    explanation: string | Explanation<RestoreFlag>,
     /** The error code of an S3 server. */
     readonly s3Code?: string,
   ) {
-    super(message);
+    super(explanation);
+  }
+
+  /** Plain data for another thread or process, where an error would lose its class and its fields. */
+  toFailure(): BackupFailure {
+    return { kind: this.kind, problem: this.problem, advice: this.advice };
   }
 }
 
@@ -28,9 +39,8 @@ export function invalid(message: string): BackupError {
  * to an earlier backup.
  */
 export class MissingIdentity extends BackupError {
-  /** `problem` is the message without the advice for the command line. */
-  constructor(readonly problem: string) {
-    super("invalid", `${problem}; pass the matching private key with --identity`);
+  constructor(problem: string) {
+    super("invalid", { problem, advice: ["pass the matching private key with ", { flag: "identity" }] });
   }
 }
 

@@ -82,10 +82,10 @@ export class FolderFiles implements FolderOperations {
     if (folder === "") await this.#requireMounted();
     const names = await unlessMissing(readdir(join(this.root, folder)));
     if (names === undefined && (await unlessMissing(stat(this.root))) === undefined)
-      throw new BackupError(
-        "missing",
-        `directory ${this.root} does not exist; check the path, and mount its file system`,
-      );
+      throw new BackupError("missing", {
+        problem: `directory ${this.root} does not exist`,
+        advice: "check the path, and mount its file system",
+      });
     return names ?? [];
   }
 

@@ -5,7 +5,7 @@
  * log. And a process cannot exit, or release its ports and its lock, while a thread waits for a frozen file system.
  */
 import { messageOf } from "../base/errors";
-import { BackupError } from "./backup-error";
+import { BackupError, type BackupFailure } from "./backup-error";
 import { FolderFiles } from "./folder-files";
 import type { FolderHelper, FolderOperations } from "./folder-port";
 
@@ -22,7 +22,7 @@ interface Request {
 interface Response {
   readonly id: number;
   readonly value?: unknown;
-  readonly failure?: Pick<BackupError, "kind" | "message">;
+  readonly failure?: BackupFailure;
 }
 
 export function startFolderHelper(root: string, idle: () => void): FolderHelper {
@@ -31,7 +31,7 @@ export function startFolderHelper(root: string, idle: () => void): FolderHelper 
   let answeredAtMs = performance.now();
   const child = spawnHelper(root, ({ id, value, failure }) => {
     if (failure === undefined) waiting.get(id)?.resolve(value);
-    else waiting.get(id)?.reject(new BackupError(failure.kind, failure.message));
+    else waiting.get(id)?.reject(new BackupError(failure.kind, failure));
     waiting.delete(id);
     answeredAtMs = performance.now();
     idleTimer.refresh();
@@ -115,8 +115,7 @@ export function serveFolder(root: string): void {
     try {
       response = { id, value: await Reflect.apply(files[operation], files, values) };
     } catch (error) {
-      const { kind, message } = files.explain(error);
-      response = { id, failure: { kind, message } };
+      response = { id, failure: files.explain(error).toFailure() };
     }
     running--;
     abandoned.refresh();

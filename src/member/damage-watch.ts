@@ -6,6 +6,7 @@
 import { type MemberId, noMember } from "../base/ids";
 import { DatabaseDamagedError } from "../storage/jobs/job-thread";
 import type { FromMember } from "./parts";
+import { withoutAdvice } from "../base/explained-error";
 
 /** Writes wait during a transfer. If all members are damaged, they must not spend their time on transfers. */
 const transferPauseSeconds = 10;
@@ -18,7 +19,7 @@ interface DamageWatchParts {
 
 export class DamageWatch {
   /** Damage belongs to one database. A snapshot from the leader or a restore replaces that. */
-  readonly #found = new WeakMap<object, string>();
+  readonly #found = new WeakMap<object, Error>();
   #isReported = false;
   #pauseSeconds = 0;
   #otherLeader = noMember;
@@ -27,14 +28,22 @@ export class DamageWatch {
 
   /** What is damaged. Undefined if no damage was found. */
   get current(): string | undefined {
+    return this.#error?.message;
+  }
+
+  /** Like {@link current}, but without the advice for a repair by hand. */
+  get problem(): string | undefined {
+    return this.#error && withoutAdvice(this.#error);
+  }
+
+  get #error(): Error | undefined {
     const { state } = this.parts.member;
     return this.#found.get(state.database) ?? state.store.rows.damage;
   }
 
   /** Takes the error of a job that has read the member's database. Errors with other causes are ignored. */
   note(error: unknown): void {
-    if (error instanceof DatabaseDamagedError)
-      this.#found.set(this.parts.member.state.database, error.message);
+    if (error instanceof DatabaseDamagedError) this.#found.set(this.parts.member.state.database, error);
   }
 
   /** Must be called every second. */

@@ -160,10 +160,10 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     found?.database.close();
     found?.indexFile?.close();
     if (!wasEmptied) throw error;
-    throw new MissingDatabaseError(
-      `${options.dataDirectory} has no database and no key ring, but ${logDirectory} contains an encrypted Raft log. ` +
-        `Check --data-dir, or empty both directories and add this member to the cluster again. ${keepData}`,
-    );
+    throw new MissingDatabaseError({
+      problem: `${options.dataDirectory} has no database and no key ring, but ${logDirectory} contains an encrypted Raft log`,
+      advice: `Check --data-dir, or empty both directories and add this member to the cluster again. ${keepData}`,
+    });
   });
   assert(found !== undefined, "the log was opened without reading its state");
   const isForced = options.forceNewCluster === true && !begins;

@@ -7,12 +7,13 @@ import first from "../state/database/migrations/0000_first.sql" with { type: "te
 import idempotencyAndTime from "../state/database/migrations/0001_idempotency-and-time.sql" with { type: "text" };
 import { connect } from "./connection";
 import { keepData } from "../base/text/keep-data";
+import { ExplainedError } from "../base/explained-error";
 
 /** The application id that marks an SQLite file as Keelson's ("Keel"). */
 const applicationId = 0x4b65656c;
 
 /** The database cannot be used; the message says why and what to do. */
-export class StateDatabaseError extends Error {
+export class StateDatabaseError extends ExplainedError {
   override readonly name: string = "StateDatabaseError";
 }
 
@@ -89,13 +90,18 @@ export function adoptStateDatabase(database: Database, path: string): Database {
     const { code } = error as { code?: string };
     if (code === "SQLITE_FULL" || code === "SQLITE_IOERR_SHMSIZE") {
       throw new StateDatabaseError(
-        `the state database ${path} cannot be opened: its disk is full; free some space`,
+        {
+          problem: `the state database ${path} cannot be opened: its disk is full`,
+          advice: "free some space",
+        },
         { cause: error },
       );
     }
     throw new StateDatabaseError(
-      `the state database ${path} cannot be opened: ${error.message}; if the disk is healthy, restore ` +
-        `this member from a snapshot or add it to the cluster again. ${keepData}`,
+      {
+        problem: `the state database ${path} cannot be opened: ${error.message}`,
+        advice: `if the disk is healthy, restore this member from a snapshot or add it to the cluster again. ${keepData}`,
+      },
       { cause: error },
     );
   }
@@ -110,13 +116,16 @@ function ownFormat(database: Database, path: string): number {
   const owner = pragmaNumber(database, "application_id");
   const tables = database.query<{ count: number }, []>("SELECT count(*) AS count FROM sqlite_master").get();
   if (owner !== applicationId && tables !== null && tables.count > 0) {
-    throw new StateDatabaseError(`${path} is not a Keelson database; use a different --data-dir`);
+    throw new StateDatabaseError({
+      problem: `${path} is not a Keelson database`,
+      advice: "use a different --data-dir",
+    });
   }
   if (format > newestStateFormat) {
-    throw new StateVersionError(
-      `the state database ${path} has format ${format}, written by a newer Keelson; this release ` +
-        `supports formats up to ${newestStateFormat}: start the newer version again`,
-    );
+    throw new StateVersionError({
+      problem: `the state database ${path} has format ${format}, written by a newer Keelson`,
+      advice: `this release supports formats up to ${newestStateFormat}: start the newer version again`,
+    });
   }
   return format;
 }

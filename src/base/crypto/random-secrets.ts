@@ -11,8 +11,12 @@ const distinctBytesMin = 20;
 const advice = 'create one with "keelson keygen FILE"';
 
 /** Reads a file that is to be used with `--secure`. Errors name the file, and never quote its content. */
-export function readRandomSecrets(path: string, content?: Uint8Array): CaSecrets {
-  return withContext(`--cluster-secret-file ${path}`, () => {
+export function readRandomSecrets(
+  path: string,
+  content?: Uint8Array,
+  shownAs = "--cluster-secret-file",
+): CaSecrets {
+  return withContext(`${shownAs} ${path}`, () => {
     const lines = secretLinesOf(textOf(content ?? readSmallFile(path)));
     if (lines.length === 0) throw new Error(`the file is empty or has only comments; ${advice}`);
     return lines.map((line, at) => {

@@ -59,7 +59,7 @@ test("only errors about the contents count as corruption", () => {
   const damage = [
     new LogDamagedError("log", 0, ""),
     new DamagedStateError(""),
-    new DatabaseDamagedError(),
+    new DatabaseDamagedError(""),
     withCode("SQLITE_CORRUPT"),
   ];
   const others = [
@@ -73,7 +73,7 @@ test("only errors about the contents count as corruption", () => {
       DatabaseJobError,
       EncryptionKeyError,
       InvariantError,
-    ].map((type) => new type("damaged")),
+    ].map((type: new (message: string) => Error) => new type("damaged")),
     new UnknownLevelError("the cluster", 9, 5),
     new Error("the encryption key is missing", { cause: damage[1] }),
     undefined,

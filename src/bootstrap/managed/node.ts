@@ -5,7 +5,6 @@
 import { Value } from "@sinclair/typebox/value";
 import { assert } from "../../base/assert";
 import { attempt } from "../../base/attempt";
-import { messageOf } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import { RemovedMemberError } from "../../member/data-directory";
 import {
@@ -31,6 +30,7 @@ import { Supervision } from "./supervision";
 import { removed } from "./supervision-rules";
 import { announceMs, Contacts } from "./survey";
 import { Volume } from "./volume";
+import { withoutAdvice } from "../../base/explained-error";
 
 export type { ManagedStart };
 
@@ -161,7 +161,7 @@ export class ManagedNode {
     if (error instanceof RemovedMemberError) await this.#preparation.retire(removed);
     else if (error instanceof NameTakenError)
       this.#stages.refuse({ reason: "duplicate", message: error.message });
-    else if (isDamage) await this.#preparation.retire({ cause: "damaged", reason: messageOf(error) });
+    else if (isDamage) await this.#preparation.retire({ cause: "damaged", reason: withoutAdvice(error) });
     else return false;
     return true;
   }

@@ -115,7 +115,7 @@ export class Preparation {
   }
 
   /** Keeps the member from starting. If it `canVote`, it starts again when the others lose their leader. */
-  async retire({ cause, reason: text, rivals = [] }: Trouble, { canVote = false } = {}): Promise<void> {
+  async retire({ cause, reason, rivals = [] }: Trouble, { canVote = false } = {}): Promise<void> {
     if (cause === "foreign") {
       this.#rivals = rivals;
       return this.#storeIfPossible({
@@ -123,8 +123,6 @@ export class Preparation {
         rivals: { peers: this.#options.peers, names: [...rivals] },
       });
     }
-    // The later sentences of an error explain a repair by hand.
-    const reason = text.split(/\. (?=[A-Z])/, 1)[0]!;
     const data = { memberId: this.#stages.memberId, trouble: { cause, reason } };
     this.#stages.enter(
       canVote

@@ -197,16 +197,12 @@ async function toEtcd({ flags, say }: MigrateCall): Promise<void> {
     say("now convert the other members. They must all report the same cluster ID to form a cluster");
 }
 
-async function connectionOf(
+function connectionOf(
   side: "--from" | "--to",
   flags: ConnectionFlags,
   say: MigrateCall["say"],
 ): Promise<ClientOptions> {
-  try {
-    return await readConnection(flags, process.env, say);
-  } catch (error) {
-    throw error instanceof BadUsage ? new BadUsage(error.message.replace("--endpoints", side)) : error;
-  }
+  return readConnection({ ...flags, flagNames: { endpoints: side } }, process.env, say);
 }
 
 const noCertificates = { cacert: "", cert: "", key: "", certsDir: "" };

@@ -3,6 +3,7 @@ import type { ClientOptions } from "../../client/grpc-client";
 import { BadUsage } from "../../config/bad-usage";
 import { clientTlsFlags, connectionFlags, readConnection, tokenFileFlag } from "../connection-flags";
 import { flag, inGroup, nonEmpty, type ValuesOf } from "../framework/flag";
+import type { FlagNames } from "../../client/flag-names";
 
 const credentialFlags = {
   "into-cacert": flag(clientTlsFlags.cacert.type, "CA certificate used to verify the source"),
@@ -38,12 +39,18 @@ export const intoFlags = inGroup("From a standby into its source", {
 
 export const intoCredentialNames = Object.keys(credentialFlags);
 
-/** Messages about a connection name flags such as `--cacert`, which here would be the standby's. */
-export function withIntoFlags(message: string): string {
-  const renamed = (flag: string, name: string): string =>
-    `into-${name}` in credentialFlags ? `--into-${name}` : flag;
-  return message.replaceAll(/(?<![\w-])--([\w-]+)/g, renamed).replace(/^--endpoints\b/, "--into");
-}
+/** Messages about this connection must not name flags such as `--cacert`, which are the standby's. */
+const flagNames: FlagNames = {
+  endpoints: "--into",
+  cacert: "--into-cacert",
+  cert: "--into-cert",
+  key: "--into-key",
+  "certs-dir": "--into-certs-dir",
+  "cluster-secret-file": "--into-cluster-secret-file",
+  user: "--into-user",
+  password: "--into-password",
+  "token-file": "--into-token-file",
+};
 
 /** Reads no environment variables, because those are the standby's. May prompt for a password. */
 export async function intoConnection(
@@ -64,15 +71,7 @@ export async function intoConnection(
     password: flags.intoPassword,
     tokenFile: flags.intoTokenFile,
     dialTimeout: flags.dialTimeout,
+    flagNames,
   };
-  try {
-    return await readConnection(
-      connection,
-      {},
-      (line) => say(withIntoFlags(line)),
-      "Password for the source: ",
-    );
-  } catch (error) {
-    throw error instanceof BadUsage ? new BadUsage(withIntoFlags(error.message)) : error;
-  }
+  return readConnection(connection, {}, say, "Password for the source: ");
 }

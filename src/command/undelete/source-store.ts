@@ -1,6 +1,5 @@
 /** Reads and writes a standby's source with etcd's API. All reads are linearizable. */
 import { fromBinaryString, prefixRangeEnd, toBinaryString } from "../../base/bytes";
-import { messageOf } from "../../base/errors";
 import {
   type CallOptions,
   type ClientOptions,
@@ -8,6 +7,7 @@ import {
   type RequestOf,
   type ResponseOf,
   wasRefused,
+  withoutEndpoint,
 } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
@@ -18,7 +18,6 @@ import type { Present } from "../../service/undelete/surroundings";
 import { putBytesOf, type Space } from "../../service/restore/quota-space";
 import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
-import { withIntoFlags } from "./into-flags";
 
 type Pair = Pick<Version, "key" | "value">;
 
@@ -107,11 +106,10 @@ export class SourceStore implements Present, Disposable {
   /** Says that the source has failed, rather than the standby. A `Failure` already names its cause. */
   failureOf(error: unknown): Failure {
     if (error instanceof Failure) return error;
-    const text = withIntoFlags(messageOf(error));
     const advice = wasRefused(error, "userEmpty", "permissionDenied")
       ? "; log in to the source as a user with the root role, with --into-user, or --into-cert and --into-key"
       : "";
-    return new Failure(1, safe(`--into ${text.startsWith(this.url) ? "" : `${this.url}: `}${text}${advice}`));
+    return new Failure(1, safe(`--into ${this.url}: ${withoutEndpoint(error)}${advice}`));
   }
 
   [Symbol.dispose](): void {

@@ -12,6 +12,7 @@ import type { MvccStore } from "../../state/mvcc/store";
 import type { StateMachine } from "../../state/state-machine";
 import { DatabaseDamagedError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { Evidence } from "./evidence";
+import { explanationOf } from "../../base/explained-error";
 
 export interface ScrubBounds {
   /** The delay before the first scrub. After a start, clients reconnect and list everything, which needs the disk. */
@@ -177,7 +178,7 @@ export class Scrub {
     const { clock, damage, report } = this.parts;
     // Do not report damage to a database that has been replaced: callers would attribute it to the current one.
     if (!this.#isWanted(pass)) return new DatabaseJobError("the database was closed");
-    const failure = isDamage(error) ? new DatabaseDamagedError(error.message) : error;
+    const failure = isDamage(error) ? new DatabaseDamagedError(explanationOf(error)) : error;
     this.#dueAtMs = clock.monotonicMs() + this.#bounds.retryMs;
     this.#failure = failure instanceof DatabaseDamagedError ? undefined : messageOf(error);
     if (failure instanceof DatabaseDamagedError) damage.note(failure);

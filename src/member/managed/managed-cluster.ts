@@ -35,7 +35,7 @@ import { freeSpace } from "./repair-space";
 interface ManagedParts extends ControllerParts {
   readonly member: ControllerParts["member"] & {
     readonly isStuck: boolean;
-    readonly health: { readonly damage: { readonly current: string | undefined } };
+    readonly health: { readonly damage: { readonly problem: string | undefined } };
     readonly space: { readonly disks: readonly { readonly freeBytes: number }[] };
     readonly options: {
       readonly dataDirectory: string;
@@ -323,7 +323,7 @@ export class ManagedCluster {
 
   async #checkDamage(): Promise<void> {
     const { self, state, member, clock } = this.parts;
-    const damage = member.health.damage.current;
+    const damage = member.health.damage.problem;
     if (damage === undefined) this.#damageWaiting = undefined;
     if (damage === undefined || clock.monotonicMs() - this.#damageAskedAtMs < damageAskMs) return;
     this.#damageAskedAtMs = clock.monotonicMs();
@@ -342,7 +342,7 @@ export class ManagedCluster {
   #probe(): Probe {
     const { managed, member, state, fence } = this.parts;
     if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
-    const isHealthy = member.health.damage.current === undefined && !member.isStuck;
+    const isHealthy = member.health.damage.problem === undefined && !member.isStuck;
     const notices = [...this.notices];
     const flags = managed && {
       size: managed.size,

@@ -78,6 +78,7 @@ export const reasonCharactersMax = 300;
 export type TroubleCause = "damaged" | "diverged" | "foreign" | "rolled-back" | "removed";
 export interface Trouble {
   readonly cause: TroubleCause;
+  /** It has no advice for a repair by hand, because the member is repaired automatically. */
   readonly reason: string;
   /** For "foreign": the names of the peers. The data is intact, and is not repaired. */
   readonly rivals?: readonly string[];

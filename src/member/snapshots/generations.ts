@@ -16,6 +16,7 @@ import type { RecoveredLog } from "../../storage/wal/types";
 import type { Ports } from "../ports";
 import type { Clock, Disk, DiskFile } from "../../base/ports";
 import { keepData } from "../../base/text/keep-data";
+import { ExplainedError } from "../../base/explained-error";
 
 const folderPattern = /^state-([1-9]\d*)$/;
 export const databaseName = "state.db";
@@ -62,7 +63,7 @@ export function hasOtherGenerations(databasePath: string, disk: Disk): boolean {
 export type LogFindings = Pick<RecoveredLog, "start" | "snapshot">;
 
 /** The database was deleted, or replaced by an older one, and the log cannot make up for it. */
-export class MissingDatabaseError extends Error {}
+export class MissingDatabaseError extends ExplainedError {}
 
 /**
  * Opens the current database. This is the oldest `state-N` from which the Raft log can continue: its applied index must
@@ -91,11 +92,12 @@ export function openGeneration(
       newestIndex === undefined
         ? "there is no state database"
         : `the newest state database ends at entry ${newestIndex}`;
-    throw new MissingDatabaseError(
-      `${found} in ${dataDirectory}, but the log no longer contains the entries up to ${needed}: restore ` +
-        "the deleted files, or remove this member from the cluster and add it again with an empty " +
+    throw new MissingDatabaseError({
+      problem: `${found} in ${dataDirectory}, but the log no longer contains the entries up to ${needed}`,
+      advice:
+        "restore the deleted files, or remove this member from the cluster and add it again with an empty " +
         `--data-dir. ${keepData}`,
-    );
+    });
   }
   const path = databasePathOf(dataDirectory, firstGeneration);
   disk.makeDirectory(dirname(path));

@@ -2,7 +2,8 @@
 import { fromBinaryString } from "../../base/bytes";
 import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
-import type { ClientOptions } from "../../client/grpc-client";
+import type { FlagNames } from "../../client/flag-names";
+import { type ClientOptions, withoutEndpoint } from "../../client/grpc-client";
 import { isPartial, seenRevision, standbySourceId } from "../../state/standby/record";
 import { FellBehind, type Follower } from "../follower";
 import { type BatchLimits, type ImportStore, Importer } from "../importer";
@@ -30,6 +31,7 @@ export interface EngineOptions {
 }
 
 const retryMs = { min: 100, max: 5_000 };
+const flagNames: FlagNames = { cacert: "--standby-cacert", cert: "--standby-cert", key: "--standby-key" };
 
 export class StandbyEngine {
   readonly #comparison = new KeyComparison();
@@ -96,10 +98,7 @@ export class StandbyEngine {
   }
 
   async #reportFailure(endpoint: string, error: unknown): Promise<void> {
-    // The client's messages name the flags of commands.
-    let text = messageOf(error)
-      .replace(`${endpoint}: `, "")
-      .replaceAll(/--(?=(?:cacert|cert|key)\b)/g, "--standby-");
+    let text = withoutEndpoint(error);
     const advice = adviceOnDenial(error);
     if (advice !== undefined) {
       await this.#noteCredentials();
@@ -119,7 +118,7 @@ export class StandbyEngine {
   /** The connection is opened by its first call. */
   async #connect(endpoint: string, signal: AbortSignal): Promise<StandbySource> {
     const { host, options } = this;
-    const connection = { ...options.connection(), endpoints: [endpoint] };
+    const connection = { ...options.connection(), endpoints: [endpoint], flagNames };
     if ((connection.login ?? connection.tls?.certFile) !== undefined) await this.#noteCredentials();
     return new StandbySource(connection, signal, options.ports, (await host.view()).record.source);
   }

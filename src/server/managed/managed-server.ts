@@ -33,6 +33,7 @@ import { ownSecretsOf } from "./own-secrets";
 import { SecretPolicy } from "./secret-policy";
 import { awaitWritableDirectories } from "./writable-directories";
 import { WaitingApis } from "../waiting-apis";
+import { withoutAdvice } from "../../base/explained-error";
 
 /** How often a waiting member extends the start timeout of its supervisor. */
 const progressIntervalMs = 10_000;
@@ -323,7 +324,7 @@ class ManagedServer {
   #noteDamage(error: unknown): void {
     const member = this.#member;
     try {
-      const reason = isDamagedData(error) ? error.message : member?.health.damage.current;
+      const reason = isDamagedData(error) ? withoutAdvice(error) : member?.health.damage.problem;
       if (member === undefined || reason === undefined) return;
       // In a smaller cluster, the others have no quorum without this member.
       if (member.state.cluster.configuration().voters.length < 3) return;

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, rmSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import { resuming } from "../../destination/ask-again";
-import { BackupError } from "../../destination/backup-error";
+import { BackupError, type BackupFailure } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { withIdentities } from "../../backup/encryption";
 import { lastRecipientsAt } from "../../backup/last-recipients";
@@ -36,8 +36,7 @@ export interface RecoveryJob {
 
 /** An error loses its class on the way to the main thread. */
 export type RecoveryOutcome<Result> =
-  | { readonly result: Result }
-  | { readonly failure: Pick<BackupError, "kind" | "message">; readonly isPaused: boolean };
+  { readonly result: Result } | { readonly failure: BackupFailure; readonly isPaused: boolean };
 
 /** A Worker runs one job. If a download fails, the job pauses with all that it has, until it is sent again. */
 let running: Promise<RecoveryOutcome<unknown>> | undefined;
@@ -52,8 +51,8 @@ answerJobs<RecoveryJob | "abandon">(async (job, tell) => {
   return Promise.race([(running ??= run(job)), early.promise]);
 });
 
-function untilSentAgain({ kind, message }: BackupError): Promise<boolean> {
-  caller.answer({ failure: { kind, message }, isPaused: true });
+function untilSentAgain(error: BackupError): Promise<boolean> {
+  caller.answer({ failure: error.toFailure(), isPaused: true });
   return (paused ??= Promise.withResolvers()).promise;
 }
 
@@ -76,7 +75,7 @@ async function run(job: RecoveryJob): Promise<RecoveryOutcome<unknown>> {
     return { result: await perform(job, new Catalog(store), progress) };
   } catch (error) {
     if (!(error instanceof BackupError)) throw error;
-    return { failure: { kind: error.kind, message: error.message }, isPaused: false };
+    return { failure: error.toFailure(), isPaused: false };
   } finally {
     await store.close?.();
   }

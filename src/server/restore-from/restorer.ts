@@ -1,7 +1,7 @@
 /** `--restore-from`: chooses a point at the backup destination, and creates a founder's data from it. */
 import { endOf } from "../../backup/restore-plan";
 import { pause } from "../../destination/ask-again";
-import { BackupError, isDamage } from "../../destination/backup-error";
+import { BackupError, isDamage, type RestoreFlag } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { hasEncryptedFiles } from "../../backup/encryption";
 import type { BackupSchedule, RestoreSource, S3Settings } from "../../destination/options";
@@ -22,6 +22,7 @@ import { runRecoveryJob } from "./recovery-thread";
 import type { RecoveryTask } from "./recovery-worker";
 import { mayResume, retryDelayMs } from "./retry-rules";
 import { keepData } from "../../base/text/keep-data";
+import { adviceText } from "../../base/explained-error";
 
 const progressIntervalMs = 2_000;
 const grownArchive =
@@ -133,11 +134,12 @@ export class Restorer implements RestoreHook {
         this.parts.log.warn(`--restore-from: ${lostRevocationsWarning}`, { restoredTime });
     } catch (error) {
       if (!isDamage(error)) throw error;
-      throw new BackupError(
-        error.kind,
-        `${error.message.split(";")[0]}; every member requires the same files and the same release. If the ` +
-          `files are lost, empty the data directories and any --wal-dir of the waiting members and restart them. ${keepData}`,
-      );
+      throw new BackupError(error.kind, {
+        problem: error.problem,
+        advice:
+          "every member requires the same files and the same release. If the files are lost, empty the data " +
+          `directories and any --wal-dir of the waiting members and restart them. ${keepData}`,
+      });
     }
     if (this.#isTest) return;
     // Written last, because a later restore takes the mark for a cluster that may have accepted writes.
@@ -201,7 +203,7 @@ export class Restorer implements RestoreHook {
       isPaused = "failure" in outcome && outcome.isPaused;
       this.#isPaused = isPaused;
       if ("result" in outcome) return outcome.result;
-      return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure.message));
+      return throwWithServerFlags(new BackupError(outcome.failure.kind, outcome.failure));
     } catch (error) {
       const delayMs = retryDelayMs({ hasDownloaded, isPaused, previousDelayMs: failure?.delayMs ?? 0 });
       this.#failure = { task, error, delayMs, untilMs: clock.monotonicMs() + delayMs };
@@ -210,15 +212,17 @@ export class Restorer implements RestoreHook {
   }
 }
 
-/** The advice in errors names the flags of `keelson snapshot restore`. */
+const serverFlags: Readonly<Record<RestoreFlag, string>> = {
+  backup: "--restore-backup",
+  identity: "--restore-identity-file",
+  series: "--restore-series",
+  "to-revision": "--restore-to-revision",
+};
+
 function throwWithServerFlags(error: unknown): never {
-  if (!(error instanceof BackupError)) throw error;
-  throw new BackupError(
-    error.kind,
-    error.message
-      .replaceAll(/--(series|backup|to-revision)(?![\w-])/g, "--restore-$1")
-      .replaceAll(/--identity(?![\w-])/g, "--restore-identity-file"),
-  );
+  if (!(error instanceof BackupError) || error.advice === undefined) throw error;
+  const advice = adviceText(error.advice, (flag) => serverFlags[flag]);
+  throw new BackupError(error.kind, { problem: error.problem, advice });
 }
 
 /** Includes the flags that name a point, because founders must agree on these too. */

@@ -52,7 +52,7 @@ function readAll({ options: running, environment, pipes, mounts, only }: ReadJob
     // Parsing reads some of the other files.
     if (pipes.length > 0) return void readFileSync(path);
     const parsed = parseCommandLine(running.configFile!.argv, environment);
-    if (parsed.kind === "refused") throw new Error(parsed.line.replace(/^keelson: /, ""));
+    if (parsed.kind === "refused") throw new Error(parsed.reason);
     if (parsed.kind === "server") options = parsed.options;
   });
   read("log", () => {

@@ -374,11 +374,10 @@ export class Backups {
   #requireOwn(destination: string, { backup, point }: RestorePlan): void {
     const own = storedProgress(this.parts.member.state.namedRecords, destination);
     if (own?.newest === undefined || lineOf(own).some(({ series }) => series === backup.series)) return;
-    throw new BackupError(
-      "missing",
-      `cannot restore ${pointText(point)} from this cluster's backups in ${destination}; to restore another ` +
-        `cluster's data, pass --series ${backup.series}`,
-    );
+    throw new BackupError("missing", {
+      problem: `cannot restore ${pointText(point)} from this cluster's backups in ${destination}`,
+      advice: ["to restore another cluster's data, pass ", { flag: "series" }, ` ${backup.series}`],
+    });
   }
 
   /**

@@ -50,7 +50,10 @@ export function settingName(deployment: Deployment, flag: keyof typeof helmValue
 const recoveryFlag =
   /`[^`]*`|(?<![^\s(])--(restore-[a-z-]+|prevent-empty-start|force-new-cluster-on|peers|cluster-size)( (?=[A-Z\d]+\b))?/g;
 
-/** Replaces the flags in the message of a waiting member, which does not know how it is deployed. */
+/**
+ * Replaces the flags in the message of a waiting member. This is done on text, unlike for errors (`base/explained-error.ts`),
+ * because such a message may come from another member, possibly of an older release, or from a file of an earlier process.
+ */
 export function inTermsOf(deployment: Deployment, message: string): string {
   return message.replace(recoveryFlag, (whole, flag?: string, space?: string) => {
     if (flag === undefined) return whole;
@@ -133,7 +136,8 @@ export function totalLossAdvice(deployment: Deployment): string {
 /** How to force a recovery on the member `name`. */
 export function forceAdvice(deployment: Deployment, name: string): string {
   if (deployment === "static") return `restart ${name} with --force-new-cluster`;
-  const flag = inTermsOf(deployment, "--force-new-cluster-on=") + shellQuoted(name);
+  const setting = deployment === "systemd" ? variableOf("force-new-cluster-on") : "--force-new-cluster-on";
+  const flag = `${setting}=${shellQuoted(name)}`;
   return `restart all members with ${deployment === "helm" ? `${flag} in the Helm value extraArgs` : flag}`;
 }
 

@@ -90,10 +90,10 @@ function ownContents({ destination }: Store, contents: Contents, series: readonl
   if (series.length === 0) {
     const all = [...new Set(contents.backups.map((backup) => backup.series))];
     if (all.length <= 1) return contents;
-    throw new BackupError(
-      "invalid",
-      `${destination} contains backups of several clusters; choose one with --series: ${all.join(", ")}`,
-    );
+    throw new BackupError("invalid", {
+      problem: `${destination} contains backups of several clusters`,
+      advice: ["choose one with ", { flag: "series" }, `: ${all.join(", ")}`],
+    });
   }
   return {
     ...contents,

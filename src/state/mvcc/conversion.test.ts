@@ -270,7 +270,7 @@ describe("damage", () => {
       expect(record ?? expected).toEqual(expected);
     }
     expect(found).toBeGreaterThan(stored.length - 10);
-    expect(rows.damage).toContain(`row ${sequence} `);
+    expect(rows.damage?.message).toContain(`row ${sequence} `);
   });
 
   test.each([

@@ -224,7 +224,7 @@ export class Conversion {
     try {
       this.#resealing.step(rowsMax, bytesMax);
     } catch (error) {
-      if (isDamage(error)) rows.damage ??= error.message;
+      if (isDamage(error)) rows.damage ??= error;
       throw error;
     }
     const bytes = journal.unflushedBytes - before;

@@ -68,7 +68,7 @@ test("a modified row fails on read, or on decompression if its checksum matches"
   const record = rows.readLazily(sequence);
   expect(record).toBeInstanceOf(PackedRecord);
   expect(() => unpack(record)).toThrow(DamagedStateError);
-  expect(rows.damage).toContain(`row ${sequence} `);
+  expect(rows.damage?.message).toContain(`row ${sequence} `);
   update.run(changed, checksum, sequence);
   expect(() => listOf(state)).toThrow(DamagedStateError);
   expect(() => state.history.changes(main, main, 1, 1)).toThrow(DamagedStateError);

@@ -65,7 +65,7 @@ const loadPageRows = 128;
 
 export class RevisionRows {
   /** Set when a read has found damage. Such a read fails, but the member continues. */
-  damage: string | undefined;
+  damage: Error | undefined;
   /** The rows that scans must find. Undefined unless the key index is loaded. */
   expected: RowSet | undefined;
   /** The totals of this table alone. Only valid once the key index is loaded. */
@@ -280,7 +280,7 @@ export class RevisionRows {
   }
 
   #noted(error: unknown): unknown {
-    if (isDamage(error)) this.damage ??= error.message;
+    if (isDamage(error)) this.damage ??= error;
     return error;
   }
 

@@ -123,7 +123,7 @@ test.each(Object.keys(readers))("%s reports a missing or altered row as damage",
       state.database.run(`${statement} WHERE sequence = ${row}`);
       const started = StateMachine.open(state.database, {}, blocks);
       expect(() => readers[name]!(started, row)).toThrow(DamagedStateError);
-      expect(started.store.rows.damage).toContain(`row ${row} `);
+      expect(started.store.rows.damage?.message).toContain(`row ${row} `);
     }
   }
 });

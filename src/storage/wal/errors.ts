@@ -1,12 +1,14 @@
 /** The errors of the Raft log. Each class calls for a different reaction from the member. */
 import { keepData } from "../../base/text/keep-data";
+import { ExplainedError } from "../../base/explained-error";
 
 /**
  * Data on disk was lost or changed, or the log ends too early. The member refuses to start: if it has lost entries
  * that it acknowledged, it could help to elect a leader that lacks them too.
  */
-export class LogDamagedError extends Error {
+export class LogDamagedError extends ExplainedError {
   override readonly name = "LogDamagedError";
+  declare readonly advice: string;
 
   constructor(
     /** The file that the damage was found in. */
@@ -14,9 +16,9 @@ export class LogDamagedError extends Error {
     /** Where in the file, in bytes. */
     readonly offset: number,
     readonly reason: string,
-    readonly advice: string = replaceAdvice,
+    advice: string = replaceAdvice,
   ) {
-    super(`the log is damaged: ${file} at byte ${offset}: ${reason}. ${advice}`);
+    super({ problem: `the log is damaged: ${file} at byte ${offset}: ${reason}`, advice });
   }
 }
 

@@ -77,9 +77,7 @@ export function optionsOf(variables: Variables, warn?: Warn): ServerOptions {
     for (const warning of parsed.warnings) warn?.(warning);
     return parsed.options;
   }
-  throw new BadUsage(
-    parsed.kind === "refused" ? parsed.line.replace(/^keelson: /, "") : "expected server flags",
-  );
+  throw new BadUsage(parsed.kind === "refused" ? parsed.reason : "expected server flags");
 }
 
 export interface Given {

@@ -4,7 +4,6 @@ import { accessSync, constants as modes, existsSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { DataKeys } from "../../../base/crypto/data-keys";
 import { type Condition, critical, notChecked, verified, warning } from "../../../base/domain/condition";
-import { messageOf } from "../../../base/errors";
 import { newestLevel } from "../../../base/feature-level";
 import { hex16 } from "../../../base/ids";
 import { volumeFileName } from "../../../config/stored-member";
@@ -56,6 +55,7 @@ import { isCompactedByRestore } from "../../../service/status/restored-history";
 import { connect } from "../../../storage/connection";
 import { examineCertificates, examineDisk, examineOpenFiles, examinePorts } from "./machine";
 import { keepData } from "../../../base/text/keep-data";
+import { withoutAdvice } from "../../../base/explained-error";
 
 const replaceFix = `If the other members are healthy, remove this member and rejoin it with an empty data directory. Otherwise, restore a backup with --restore-from. ${keepData}.`;
 const repairFix =
@@ -65,7 +65,7 @@ const newerFix = "Use the newer Keelson version that wrote this directory.";
 /** Reports corrupt data or a too new format as a finding. Rethrows other errors, such as a full TMPDIR. */
 function damage(check: "database" | "log", error: unknown, fix: string): Condition {
   const { name, code, cause } = error as Error & { code?: string; cause?: { code?: string } };
-  const text = `${messageOf(error).split(/\. |; /, 1)[0]}.`;
+  const text = `${withoutAdvice(error)}.`;
   if (name === "LogVersionError" || name === "StateVersionError") return critical("versions", text, newerFix);
   if (name.includes("Damaged") || /^SQLITE_(?:CORRUPT|NOTADB)/.test(code ?? cause?.code ?? ""))
     return critical(check, text, fix);
@@ -264,9 +264,7 @@ export async function examineDirectory(
     hasOnlySecret(environment) && { KEELSON_SECURE: undefined, KEELSON_CLUSTER_SECRET_FILE: undefined };
   const parsed = parseCommandLine(serverFlags, { ...environment, ...credential });
   if (parsed.kind !== "server")
-    throw new BadUsage(
-      "line" in parsed ? parsed.line.replace(/^keelson: /, "") : "these settings do not start a member",
-    );
+    throw new BadUsage(parsed.kind === "refused" ? parsed.reason : "these settings do not start a member");
   const { options } = parsed;
   const { dataDirectory, walDirectory, listenClientEndpoints, listenPeerEndpoints } = options;
   checkStopped(dataDirectory);

@@ -82,7 +82,7 @@ export class ProviderClient {
     } catch (error) {
       const reason = signal.aborted
         ? `no response within ${timeoutMs / 1_000} s`
-        : connectionProblem(error, url.origin).replace("--cacert", "caFile");
+        : connectionProblem(error, url.origin, { cacert: "caFile" });
       const isOtherCa =
         caFile !== undefined && (error as { code?: string }).code === "UNABLE_TO_GET_ISSUER_CERT";
       const advice = isOtherCa
