@@ -40,6 +40,8 @@ test("a handler's responses must match the schemas of its operation", () => {
   const rejected = [
     // @ts-expect-error The type is wrong.
     operation({ ...route, handle: () => json(200, { ...list, revision: 1 }) }),
+    // @ts-expect-error A bigint is written in decimal, which is wrong for other strings such as IDs.
+    operation({ ...route, handle: () => withItem({ note: 1n }) }),
     // @ts-expect-error The word is not one of the schema's.
     operation({ ...route, handle: () => json(200, { ...list, state: "opened" }) }),
     // @ts-expect-error A required field is missing.

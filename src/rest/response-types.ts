@@ -5,11 +5,17 @@
 import type { Static, TSchema } from "@sinclair/typebox";
 import type { Answer, JsonAnswer } from "../api/http/answer";
 
+declare const isDecimal: unique symbol;
+
+/** A 64-bit integer in a string. Any string is assignable to it; the mark only tells {@link Sendable} to accept a bigint. */
+export type DecimalText = string & { readonly [isDecimal]?: true };
+
 /**
- * The values whose JSON has this shape. A bigint is written as a string, and a property that is undefined is left out.
+ * The values whose JSON has this shape. A property that is undefined is left out. A bigint is written in decimal, so it is
+ * not accepted for other strings, such as a hexadecimal ID.
  */
 export type Sendable<Shape> = Shape extends string
-  ? string extends Shape
+  ? typeof isDecimal extends keyof Shape
     ? string | bigint
     : Shape
   : Shape extends readonly (infer Item)[]

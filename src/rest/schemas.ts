@@ -8,16 +8,20 @@ import {
   type TString,
 } from "@sinclair/typebox";
 import { optionalText, text } from "./fields";
+import type { DecimalText } from "./response-types";
 
 export const orNull = <Schema extends TSchema>(schema: Schema, description?: string) =>
   Type.Union([schema, Type.Null()], description === undefined ? {} : { description });
 export const oneOf = <const Word extends string>(words: readonly Word[]) =>
   Type.Unsafe<Word>(Type.Union(words.map((word) => Type.Literal(word))));
 export const Time = Type.String({ format: "date-time" });
-export const Decimal = Type.String({
-  pattern: "^[0-9]{1,19}$",
-  description: "A 64-bit integer, encoded as a decimal string because some JSON parsers round large numbers.",
-});
+export const Decimal = Type.Unsafe<DecimalText>(
+  Type.String({
+    pattern: "^[0-9]{1,19}$",
+    description:
+      "A 64-bit integer, encoded as a decimal string because some JSON parsers round large numbers.",
+  }),
+);
 export const HexId = Type.String({
   pattern: "^[0-9a-f]{16}$",
   description: "A 64-bit ID as 16 hexadecimal digits.",
