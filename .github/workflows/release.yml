@@ -129,13 +129,16 @@ jobs:
         id: images
         working-directory: dist/images
         run: |
-          for stage in keelson etcd; do
-            name=$(jq -er --arg stage "$stage" '.[] | select(.stage == $stage) | .name' images.json)
-            tag=$(jq -er --arg stage "$stage" '.[] | select(.stage == $stage) | .tag' images.json)
-            skopeo copy --all --preserve-digests --digestfile digest "oci-archive:$stage.tar" "docker://$name:$tag"
-            echo "$stage-name=$name" >> "$GITHUB_OUTPUT"
-            echo "$stage-digest=$(cat digest)" >> "$GITHUB_OUTPUT"
-          done
+          push() {
+            skopeo copy --all --preserve-digests --digestfile digest "oci-archive:$1.tar" "docker://$2:$3"
+            echo "$1-name=$2" >> "$GITHUB_OUTPUT"
+            echo "$1-digest=$(cat digest)" >> "$GITHUB_OUTPUT"
+          }
+          # The artifact must not choose what is overwritten, so only etcd's version is taken from it.
+          name=ghcr.io/${GITHUB_REPOSITORY,,}
+          etcd_version=$(jq -er '.[] | select(.stage == "etcd") | .tag | match("^[0-9.]+").string' images.json)
+          push keelson "$name" "${TAG#v}"
+          push etcd "$name/etcd" "$etcd_version-keelson.${TAG#v}"
       - name: Sign Keelson's image
         uses: actions/attest-build-provenance@v3
         with:

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 import { parse } from "yaml";
 import { scripts, version } from "../../package.json";
-import { repositoryDir } from "../../test/tools/install";
+import { ensureDebianProgram, repositoryDir } from "../../test/tools/install";
 import { actionlintTool } from "../../test/tools/requirements";
 import { scratchDir } from "../../test/tools/server";
 import { executableName, optionalTargets, releaseImages, releaseTargets } from "./plan";
@@ -113,9 +113,23 @@ test("the job that may sign and push runs no code of the repository or of its de
   );
   const scripts = steps.flatMap(({ run }) => run ?? []).join("\n");
   expect(scripts).not.toMatch(/\b(?:npm|npx|node|bun|bunx|buildx|curl|wget)\b|\.\//);
-  // It pushes each image that the script builds.
-  const stages = releaseImages("example.com/keelson", version).map(({ stage }) => stage);
-  expect(scripts).toContain(`for stage in ${stages.join(" ")}; do`);
+});
+
+test("the images are pushed under the names of the release notes, whatever names the artifact has", () => {
+  ensureDebianProgram("jq");
+  const cwd = scratchDir("workflow");
+  writeFileSync(join(cwd, "images.json"), JSON.stringify(releaseImages("example.com/other", "0.0.1")));
+  const skopeo = '#!/bin/sh\necho "$6 $7" >> pushed\nprintf sha256:1 > "$5"\n';
+  writeFileSync(join(cwd, "skopeo"), skopeo, { mode: 0o755 });
+  const env = { GITHUB_REPOSITORY: "Acme/keelson", TAG: `v${version}`, GITHUB_OUTPUT: join(cwd, "output") };
+  expect(runStep(jobs.publish.steps, "skopeo", cwd, env)).toBe(0);
+  const images = releaseImages("ghcr.io/Acme/keelson", version);
+  expect(readFileSync(join(cwd, "pushed"), "utf8")).toBe(
+    images.map(({ stage, name, tag }) => `oci-archive:${stage}.tar docker://${name}:${tag}\n`).join(""),
+  );
+  expect(readFileSync(env.GITHUB_OUTPUT, "utf8")).toBe(
+    images.map(({ stage, name }) => `${stage}-name=${name}\n${stage}-digest=sha256:1\n`).join(""),
+  );
 });
 
 test.each([
