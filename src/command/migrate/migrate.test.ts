@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { runCaptured } from "../framework/test-support";
 import { migrateCommand, targetFlagsOf } from "./migrate";
+import { readConnection } from "../connection-flags";
 
 test.each([
   ["", "specify --from, --to, --from-data-dir or --to-etcd"],
@@ -35,4 +36,11 @@ test("with the cluster secret in the environment, the source's certificate is no
     cert: "",
     key: "",
   });
+});
+
+test("an error about a file of the target names the flag that was given for it", async () => {
+  const errorOf = (files: { cacert?: string; toCacert?: string }) =>
+    readConnection(targetFlagsOf({ to: "https://db:2379", ...files }, {}), {}, () => {}).catch(String);
+  expect(await errorOf({ cacert: "a.crt", toCacert: "b.crt" })).toContain(": --to-cacert: cannot read b.crt");
+  expect(await errorOf({ cacert: "a.crt" })).toContain(": --cacert: cannot read a.crt");
 });

@@ -202,7 +202,7 @@ function connectionOf(
   flags: ConnectionFlags,
   say: MigrateCall["say"],
 ): Promise<ClientOptions> {
-  return readConnection({ ...flags, flagNames: { endpoints: side } }, process.env, say);
+  return readConnection({ ...flags, flagNames: { ...flags.flagNames, endpoints: side } }, process.env, say);
 }
 
 const noCertificates = { cacert: "", cert: "", key: "", certsDir: "" };
@@ -229,6 +229,11 @@ export function targetFlagsOf(flags: Partial<Flags>, environment: Environment): 
     cert,
     key,
     ...(toUser === undefined ? {} : { user: toUser, password: "" }),
+    flagNames: {
+      ...(flags.toCacert !== undefined && { cacert: "--to-cacert" }),
+      ...(flags.toCert !== undefined && { cert: "--to-cert" }),
+      ...(flags.toKey !== undefined && { key: "--to-key" }),
+    },
   };
 }
 
