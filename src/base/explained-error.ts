@@ -1,6 +1,6 @@
 /**
  * Errors that keep what is wrong apart from what to do. The advice depends on who reads it: a member that repairs itself
- * needs none, and a server has other flags than a command. So a caller replaces the advice, and never edits a message.
+ * needs none, and a server has other flags than a command. Such a caller drops or replaces the advice field.
  */
 import { messageOf } from "./errors";
 

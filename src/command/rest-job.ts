@@ -8,7 +8,7 @@ import { type ProgressOptions, type Report, withProgress } from "./framework/pro
 import { safe } from "./inspect/screen";
 import { type RequestOptions, sendRequest } from "./rest-request";
 import type { Remote } from "./inspect/remote";
-import { type PathOf, requestOperation, type ResponseOf } from "./rest-operations";
+import { type Existing, type PathOf, requestOperation, type ResponseOf } from "./rest-operations";
 
 const firstPollMs = 10;
 const pollMaxMs = 250;
@@ -77,7 +77,7 @@ type ResultOf<Body> = Body extends JobJson<infer Result> ? Result : never;
 /** Starts a job with a POST request, and follows it. */
 export async function runJob<Path extends PathOf<"POST">>(
   remote: Remote,
-  request: RequestOptions & { readonly path: Path },
+  request: RequestOptions & { readonly path: Existing<"POST", Path> },
   options: JobOptions,
 ): Promise<JobResultOf<Path>> {
   const { client, body } = await sendRequest(remote, {

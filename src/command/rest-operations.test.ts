@@ -36,6 +36,8 @@ test("the method and the path determine which fields a command may read", async 
 
   // @ts-expect-error The path does not exist.
   await requestOperation(client, "GET", "/momnets");
+  // @ts-expect-error The path does not exist, although a parameter could end with the misspelled part.
+  await requestOperation(client, "PUT", `/moments/${name}/untill`);
   // @ts-expect-error The path has no such method.
   await requestOperation(client, "DELETE", "/overview");
 });

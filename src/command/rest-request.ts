@@ -10,7 +10,7 @@ import { Failure } from "./framework/failure";
 import { groupedByCause, refusalOf, type Remote } from "./inspect/remote";
 import { loginAdviceOf } from "./login-advice";
 import { safe } from "./inspect/screen";
-import type { Method, PathOf, ResponseOf } from "./rest-operations";
+import type { Existing, Method, PathOf, ResponseOf } from "./rest-operations";
 
 export interface RequestOptions extends RequestExtras {
   readonly body?: object;
@@ -60,7 +60,7 @@ interface FailedAttempt {
 /** Resolves with a successful response. Otherwise throws a `Failure` that names each cause once. */
 export async function sendRequest<Verb extends Method, Path extends PathOf<Verb>>(
   remote: Remote,
-  request: RestRequest<Verb, Path>,
+  request: RestRequest<Verb, Existing<Verb, Path>>,
 ): Promise<ServedResponse<ResponseOf<Verb, Path>>> {
   const { method, path, body } = request;
   const failures: (FailedAttempt & { readonly endpoint: string })[] = [];
@@ -86,7 +86,7 @@ export async function sendRequest<Verb extends Method, Path extends PathOf<Verb>
 /** Sends a GET request, and resolves with the body of the response. */
 export async function getBody<Path extends PathOf<"GET">>(
   remote: Remote,
-  path: Path,
+  path: Existing<"GET", Path>,
   extras: Omit<RequestOptions, "allowsMissing"> = {},
 ): Promise<ResponseOf<"GET", Path>> {
   return (await sendRequest(remote, { method: "GET", path, ...extras })).body!;

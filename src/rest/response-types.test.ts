@@ -32,7 +32,9 @@ const isSo = Boolean(key.length);
 test("a handler's responses must match the schemas of its operation", () => {
   const withItem = <const Value>(item: Value) => json(200, { ...list, items: [item] });
   const misspelled = withItem({ ntoe: "a", key: "a" });
+  const withoutBody = { ...route, answers: { 204: route.answers[204] } };
   const accepted = [
+    operation({ ...withoutBody, handle: () => noContent }),
     operation({ ...route, handle: () => json(200, list) }),
     operation({ ...route, handle: async () => (isSo ? noContent : withItem({ note: undefined })) }),
     operation({ ...route, handle: () => withItem({ ...byteField("key", key), note: "a" }) }),
@@ -62,6 +64,8 @@ test("a handler's responses must match the schemas of its operation", () => {
     operation({ ...route, handle: () => withItem({ ...byteField("kye", key), note: "a" }) }),
     // @ts-expect-error The status is not declared.
     operation({ ...route, handle: () => json(201, list) }),
+    // @ts-expect-error The operation declares no body.
+    operation({ ...withoutBody, handle: () => json(200, list) }),
     // @ts-expect-error The annotation hides the body.
     operation({ ...route, handle: (): Answer => json(200, list) }),
     // @ts-expect-error The body is text that nothing checks.

@@ -54,12 +54,17 @@ export type DeclaredAnswer<Responses> =
           : JsonSource<Status, Sendable<BodyOf<Responses[Status]>>>;
       }[keyof Responses & number];
 
-/** Whether an operation sends a file, a value or a stream of messages, which no schema describes as a whole. */
-type SendsBytes<Description> = [BodyOf<Description>] extends [never]
-  ? true
-  : [Extract<ContentOf<Description>, { readonly kind: "raw" }>] extends [never]
-    ? false
-    : true;
+/**
+ * Whether an operation sends a file, a value or an endless stream of messages. No schema describes such a body as a whole,
+ * and the code that builds the answer is often shared with the console.
+ */
+type SendsBytes<Description> = [ContentOf<Description>] extends [never]
+  ? false
+  : [BodyOf<Description>] extends [never]
+    ? true
+    : [Extract<ContentOf<Description>, { readonly kind: "raw" }>] extends [never]
+      ? false
+      : true;
 
 /** A {@link JsonAnswer} of `Value` or of any subtype. */
 type JsonSource<Status extends number, Value> = Answer & { readonly status: Status } & {

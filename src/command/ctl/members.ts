@@ -34,19 +34,13 @@ function findMember(members: readonly Pick<Member, "ID" | "name">[], text: strin
   throw badArguments(`member ${quote(text)} not found; the members are ${known.join(", ")}`);
 }
 
-/** Previews a change of the member that `text` specifies. `suffix` follows the member's REST path. */
-async function previewChange(
-  session: Session,
-  text: string,
-  method: MembershipRequest["method"],
-  suffix: "" | "/promote" | "/lead" = "",
-  body?: object,
-) {
+/** Previews a change of the member that `text` specifies. `requestOf` gets the member's ID. */
+async function previewChange(session: Session, text: string, requestOf: (id: string) => MembershipRequest) {
   const { previewMembership } = await import("./membership-preview");
   await previewMembership(session, (members) => {
     const id = findMember(members, text);
     if (!members.some(({ ID }) => ID === id)) throw refuse("memberNotFound");
-    return { method, path: `/members/${hex16(id)}${suffix}`, body };
+    return requestOf(hex16(id));
   });
 }
 
@@ -103,9 +97,12 @@ async function change(
 ) {
   const [text] = session.exactly(1, "member ID is not provided");
   if (session.line.isOn("dry-run")) {
-    if (method === "memberRemove") return previewChange(session, text, "DELETE");
-    if (method === "memberPromote") return previewChange(session, text, "POST", "/promote");
-    return previewChange(session, text, "PUT", "", { peerUrls: peerUrlsOf(session) });
+    if (method === "memberRemove")
+      return previewChange(session, text, (id) => ({ method: "DELETE", path: `/members/${id}` }));
+    if (method === "memberPromote")
+      return previewChange(session, text, (id) => ({ method: "POST", path: `/members/${id}/promote` }));
+    const body = { peerUrls: peerUrlsOf(session) };
+    return previewChange(session, text, (id) => ({ method: "PUT", path: `/members/${id}`, body }));
   }
   const ID = await memberOf(session, text, (why) => `bad member ID arg (${why}), expecting ID in Hex`);
   const message = await session.call(
@@ -173,7 +170,8 @@ export async function list(session: Session): Promise<void> {
 
 export async function moveLeader(session: Session): Promise<void> {
   const [text] = session.exactly(1, "move-leader command needs 1 argument");
-  if (session.line.isOn("dry-run")) return previewChange(session, text, "POST", "/lead");
+  if (session.line.isOn("dry-run"))
+    return previewChange(session, text, (id) => ({ method: "POST", path: `/members/${id}/lead` }));
   const targetID = await memberOf(session, text, (why) => why);
   const client = await session.client();
   const asked = client.options.endpoints.map(async (endpoint) => {

@@ -16,7 +16,9 @@ const figures: Readonly<Record<string, (quorum: Quorum) => number | string>> = {
 };
 
 /** A request that changes the membership. */
-export type MembershipRequest = JsonRequest<"POST" | "PUT" | "DELETE", "/members" | `/members/${string}`>;
+export type MembershipRequest =
+  | JsonRequest<"POST", "/members" | `/members/${string}/${"promote" | "lead"}`>
+  | JsonRequest<"PUT" | "DELETE", `/members/${string}`>;
 
 /** Prints the preview of the request that `requestOf` returns. Fails if the change would be rejected. */
 export async function previewMembership(

@@ -8,7 +8,13 @@ import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
 import { exit } from "./failure";
 import { loginAdviceOf } from "../login-advice";
-import { type Method, type PathOf, requestOperation, type ResponseOf } from "../rest-operations";
+import {
+  type Existing,
+  type Method,
+  type PathOf,
+  requestOperation,
+  type ResponseOf,
+} from "../rest-operations";
 
 /** The part of a `Session` that is needed here. */
 export interface RestSession {
@@ -44,7 +50,7 @@ function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: 
 
 export function getJson<Path extends PathOf<"GET">>(
   rest: RestClient,
-  path: Path,
+  path: Existing<"GET", Path>,
   source: string,
 ): Promise<ResponseOf<"GET", Path>> {
   return requestJson(rest, { method: "GET", path }, source);
@@ -62,7 +68,7 @@ export interface JsonRequest<Verb extends Method, Path> {
  */
 export async function requestJson<Verb extends Method, Path extends PathOf<Verb>>(
   rest: RestClient,
-  request: JsonRequest<Verb, Path>,
+  request: JsonRequest<Verb, Existing<Verb, Path>>,
   source: string,
   unsupported = "requires Keelson 0.3.0 or later",
 ): Promise<ResponseOf<Verb, Path>> {

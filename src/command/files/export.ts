@@ -21,7 +21,7 @@ import { safe } from "../inspect/screen";
 import { getBody, sendRequest } from "../rest-request";
 import { printResult } from "../result";
 import { PartialFile } from "../snapshot/partial-file";
-import type { ResponseOf } from "../rest-operations";
+import { downloadFromOperation, type ResponseOf } from "../rest-operations";
 
 const idleTimeoutMs = 60_000;
 /** Extensions of formats that cannot be exported. Such a file name would be misleading. */
@@ -102,7 +102,8 @@ export const exportCommand = command({
     });
     const revision = point?.revision ?? body!.revision;
     const total = keyCountIn(body!);
-    const path = `/export${range}&${moment ? `time=${encodeURIComponent(moment)}` : `revision=${revision}`}&format=${format}`;
+    const path =
+      `/export${range}&${moment ? `time=${encodeURIComponent(moment)}` : `revision=${revision}`}&format=${format}` as const;
     const progress = progressOf(
       { ...flags, noProgress: flags.noProgress || (target === undefined && isTerminal(1)) },
       "keys",
@@ -170,7 +171,7 @@ function createFile(path: string): PartialFile {
 async function* download(
   remote: Remote,
   client: RestClient,
-  path: string,
+  path: `/export?${string}`,
   idleMs: number,
 ): AsyncGenerator<Uint8Array> {
   let hasTimedOut = false;
@@ -182,7 +183,7 @@ async function* download(
     return step.finally(() => clearTimeout(timer));
   };
   try {
-    const response = await unlessIdle(client.download(path, 0));
+    const response = await unlessIdle(downloadFromOperation(client, path, 0));
     if (response.status === 404) throw new Error("this command requires Keelson 0.3.0 or later");
     if (!response.ok) {
       const problem = parseJsonObject(await unlessIdle(response.text()));

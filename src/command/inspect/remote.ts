@@ -29,6 +29,7 @@ import { exitCodes, formFlag } from "./conventions";
 import { milliseconds } from "./screen";
 import { writeOutFlag } from "../framework/report";
 import {
+  type Existing,
   type Method,
   type PathOf,
   type Query,
@@ -121,7 +122,7 @@ export class Remote {
   }
 
   /** Tries the endpoints in turn, starting with the one that answered the previous request. */
-  async get<Path extends MembersPath>(path: Path): Promise<ResponseOf<"GET", Path>> {
+  async get<Path extends MembersPath>(path: Existing<"GET", Path>): Promise<ResponseOf<"GET", Path>> {
     const failures: Failure[] = [];
     const { endpoints } = this.options;
     for (const endpoint of new Set([this.#preferred ?? endpoints[0]!, ...endpoints])) {
@@ -151,7 +152,7 @@ export class Remote {
   async request<Verb extends Method, Path extends PathOf<Verb>>(
     client: RestClient,
     method: Verb,
-    path: Path,
+    path: Existing<Verb, Path>,
     content?: unknown,
     extras?: RequestExtras,
   ): Promise<RestResponse<ResponseOf<Verb, Path>>> {
@@ -161,7 +162,10 @@ export class Remote {
     return detail === undefined ? response : { ...response, problem: { ...response.problem, detail } };
   }
 
-  async #ask<Path extends MembersPath>(endpoint: string, path: Path): Promise<ResponseOf<"GET", Path>> {
+  async #ask<Path extends MembersPath>(
+    endpoint: string,
+    path: Existing<"GET", Path>,
+  ): Promise<ResponseOf<"GET", Path>> {
     const response = await this.request(this.clientOf(endpoint), "GET", path).catch(
       (error: RestUnreachable) => {
         const reason = error.wasAborted ? `no response within ${milliseconds(this.timeoutMs)}` : error.reason;

@@ -4,7 +4,7 @@ import { type RestResponse, RestUnreachable } from "../../client/rest-client";
 import { isSecure } from "../../client/server-address";
 import type { ManagedJson } from "../../rest/operations/managed";
 import { groupedByCause, refusalOf, type Remote } from "../inspect/remote";
-import type { Method, PathOf, ResponseOf } from "../rest-operations";
+import type { Existing, Method, PathOf, ResponseOf } from "../rest-operations";
 
 /** An attempt failed, but a later one may succeed: a member is unreachable, or there is no leader. */
 export class Unavailable extends Error {
@@ -48,7 +48,7 @@ export class ManagedClient {
   /** Sends a change to a member that has a leader. Repeating any of these changes is harmless. */
   async change<Verb extends Exclude<Method, "GET">, Path extends PathOf<Verb>>(
     method: Verb,
-    path: Path,
+    path: Existing<Verb, Path>,
     json?: object,
   ): Promise<ResponseOf<Verb, Path>> {
     const { stale, managed, waiting } = await this.read();
@@ -82,7 +82,7 @@ export class ManagedClient {
   async #request<Verb extends Method, Path extends PathOf<Verb>>(
     endpoint: string,
     method: Verb,
-    path: Path,
+    path: Existing<Verb, Path>,
     json?: object,
   ): Promise<ResponseOf<Verb, Path>> {
     let response: RestResponse<ResponseOf<Verb, Path>>;

@@ -18,6 +18,7 @@ export interface Opening {
 }
 
 type OpeningPath = WithQuery<"/previews" | "/backups/previews" | "/deletion-previews">;
+type JobAction = "copy" | "restore" | "undelete";
 type PreviewPath = `/previews/${string}`;
 
 /** Sends a request that starts to open a preview. */
@@ -57,14 +58,16 @@ export class OpenPreview implements AsyncDisposable {
   }
 
   /** Starts the job of an operation on the preview, and resolves with its result. */
-  run<Action extends "copy" | "restore" | "undelete">(
+  run<Action extends JobAction>(
     action: Action,
     body: object,
     options: JobOptions,
   ): Promise<JobResultOf<`${PreviewPath}/${Action}`>> {
     const { client, remote, path } = this;
-    const request = { path: `${path}/${action}`, body, client, timeoutMinMs: destinationTimeoutMs } as const;
-    return runJob(remote, request, this.#withProgress(options));
+    const jobPath: `${PreviewPath}/${JobAction}` = `${path}/${action}`;
+    const request = { path: jobPath, body, client, timeoutMinMs: destinationTimeoutMs };
+    const result = runJob(remote, request, this.#withProgress(options));
+    return result as Promise<JobResultOf<`${PreviewPath}/${Action}`>>;
   }
 
   /** For work that changes nothing: Ctrl+C closes the preview, and exits. */

@@ -21,6 +21,7 @@ import { OpenPreview, skippedExitCode } from "./open-preview";
 import { changesOf, compare, copyRequestOf, type Plan, planLines, undoLines, withForecast } from "./plan";
 import { type Scope, scopeText } from "./scope";
 import { openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
+import { downloadFromOperation } from "../rest-operations";
 
 const partialFlags = ["prefix", "only-key", "keys-only", "keep-added"];
 const restoreOnlyFlags = [...partialFlags, "with-users", "print-value", "from", "series"];
@@ -162,8 +163,8 @@ class Session {
 
   async #printValue(key: string): Promise<void> {
     const { client, preview } = this.open.opening;
-    const path = `/previews/${preview.id}/value?key64=${base64Of(key)}`;
-    const response = await client.download(path, 0);
+    const path = `/previews/${preview.id}/value?key64=${base64Of(key)}` as const;
+    const response = await downloadFromOperation(client, path, 0);
     if (response.ok) return printBytes(await response.bytes());
     const reason = response.status === 404 ? "not found" : `cannot be read (HTTP ${response.status})`;
     throw new Failure(1, safe(`key ${key} ${reason} in ${preview.source}`));

@@ -18,14 +18,14 @@ import { getBody, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { factLines } from "./common";
 import { printResult, printTable, timeOf } from "../result";
-import type { ResponseOf, WithQuery } from "../rest-operations";
+import type { Existing, ResponseOf, WithQuery } from "../rest-operations";
 
 /** The member scans its key index in the background, which takes a while in a large store. */
 const scanTimeoutMs = 120_000;
 
 function scan<Path extends WithQuery<"/space" | "/space/compaction">>(
   remote: Remote,
-  path: Path,
+  path: Existing<"GET", Path>,
   allowsCompacted = false,
 ): Promise<ResponseOf<"GET", Path>> {
   return whileWaiting("Calculating", getBody(remote, path, { timeoutMinMs: scanTimeoutMs, allowsCompacted }));

@@ -18,7 +18,14 @@ import { encrypt } from "../../base/crypto/age/stream";
 import { joinSentences } from "../../base/text/sentences";
 import { PartialFile } from "./partial-file";
 import { loginAdviceOf } from "../login-advice";
-import { type Method, type PathOf, requestOperation, type ResponseOf } from "../rest-operations";
+import {
+  downloadFromOperation,
+  type Existing,
+  type Method,
+  type PathOf,
+  requestOperation,
+  type ResponseOf,
+} from "../rest-operations";
 
 const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
@@ -183,7 +190,7 @@ class Refused extends Error {
 async function ask<Verb extends Method, Path extends PathOf<Verb>>(
   rest: RestClient,
   method: Verb,
-  path: Path,
+  path: Existing<Verb, Path>,
   json?: unknown,
 ): Promise<ResponseOf<Verb, Path>> {
   const { status, text, body, problem } = await requestOperation(rest, method, path, json);
@@ -228,7 +235,7 @@ async function* checked(
 /** Downloads a file, and resumes after a broken or stalled connection. Gives up after `retriesMax` retries without progress. */
 async function* download(
   rest: RestClient,
-  path: string,
+  path: `/snapshots/${string}/content`,
   bytes: number,
   timeoutMs: number,
   progress: Progress,
@@ -238,7 +245,7 @@ async function* download(
     const before = offset;
     try {
       const timer = new StallTimer();
-      const answer = await timer.within(timeoutMs, rest.download(path, offset, timer.signal));
+      const answer = await timer.within(timeoutMs, downloadFromOperation(rest, path, offset, timer.signal));
       if (answer.status !== 206 || answer.body === null) {
         throw new Error(
           `the download failed with status ${answer.status}: ${await timer.within(timeoutMs, answer.text())}`,
