@@ -509,6 +509,28 @@ async function openPreview(): Promise<string> {
   return at(json, "id");
 }
 
+async function deleteExampleKey(): Promise<void> {
+  await store.ask("PUT", "/kv/greeting", { body: "hello" });
+  await store.ask("DELETE", "/kv/greeting");
+}
+
+/** The id of a new preview of a deletion. Undeleting is refused on any other preview. */
+async function openDeletion(): Promise<string> {
+  await deleteExampleKey();
+  const { json } = await store.ask("POST", "/deletion-previews", { body: { key: "greeting" } });
+  await ended();
+  return at(json, "id");
+}
+
+/** Which previews the walk has left open depends on timing, so an operation that it has missed gets a suitable one. */
+async function previewFor(operationId: string, wasMissed: boolean): Promise<string> {
+  if (!wasMissed) return openPreview();
+  const { previews } = (await store.ask("GET", "/previews")).json as { previews: { id: string }[] };
+  for (const { id } of previews) await store.ask("DELETE", `/previews/${id}`);
+  const needsDeletion = operationId === "undelete" || operationId === "listDeletedKeys";
+  return needsDeletion ? openDeletion() : openPreview();
+}
+
 async function takeSnapshot(): Promise<string> {
   const { json } = await store.ask("POST", "/snapshots");
   await ended();
@@ -557,9 +579,8 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     if (slow && round < requests && rng.below(8) !== 0) continue;
     let target = path.slice(base.length);
     if (round >= requests && id === "grantLease") await store.ask("DELETE", "/leases/694d71ddacfda227");
-    // The preview that the walk has left open may lack the example's key.
-    if (round >= requests && id === "copyFromPreview")
-      await store.ask("DELETE", `/previews/${await openPreview()}`);
+    // Each of these needs a new revision: one to compact, or a deletion to find.
+    if (round >= requests && (id === "compact" || id === "openDeletion")) await deleteExampleKey();
     if (round >= requests && id === "undoChanges") await store.ask("PUT", "/moments/before-deploy");
     if (round >= requests && /^\/(auth|users|roles)/.test(target)) await prepareAccess(id);
     const query: string[] = [];
@@ -578,7 +599,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
             : target.startsWith("/members/")
               ? [at((await store.ask("GET", "/members")).json, "members", 0, "id")]
               : [];
-        if (target.startsWith("/previews/")) there.push(await openPreview());
+        if (target.startsWith("/previews/")) there.push(await previewFor(id, round >= requests));
         if (target.startsWith("/restores/"))
           there.push(at((await store.ask("GET", "/restores")).json, "restores", 0, "id"));
         if (target.startsWith("/rollbacks/"))
