@@ -537,6 +537,15 @@ async function takeSnapshot(): Promise<string> {
   return at((await store.ask("GET", `/jobs/${at(json, "id")}`)).json, "result", "name");
 }
 
+/** Creates the state in which an operation that the walk has missed can succeed. */
+async function prepareMissed(id: string, target: string): Promise<void> {
+  if (id === "grantLease") await store.ask("DELETE", "/leases/694d71ddacfda227");
+  // Each of these needs a new revision: one to compact, or a deletion to find.
+  if (id === "compact" || id === "openDeletion") await deleteExampleKey();
+  if (id === "undoChanges") await store.ask("PUT", "/moments/before-deploy");
+  if (/^\/(auth|users|roles)/.test(target)) await prepareAccess(id);
+}
+
 test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", async () => {
   const requests = Number(process.env["KEELSON_REST_WALK"] ?? (isFullLevel ? 20_000 : 4_000));
   const rng = new SeededRng(Number(process.env["KEELSON_REST_SEED"] ?? 4));
@@ -578,11 +587,7 @@ test("a seeded walk sees no 5xx, no undeclared status and no undeclared shape", 
     ].includes(id);
     if (slow && round < requests && rng.below(8) !== 0) continue;
     let target = path.slice(base.length);
-    if (round >= requests && id === "grantLease") await store.ask("DELETE", "/leases/694d71ddacfda227");
-    // Each of these needs a new revision: one to compact, or a deletion to find.
-    if (round >= requests && (id === "compact" || id === "openDeletion")) await deleteExampleKey();
-    if (round >= requests && id === "undoChanges") await store.ask("PUT", "/moments/before-deploy");
-    if (round >= requests && /^\/(auth|users|roles)/.test(target)) await prepareAccess(id);
+    if (round >= requests) await prepareMissed(id, target);
     const query: string[] = [];
     const headers: Record<string, string> = {};
     for (const parameter of route.parameters ?? []) {
