@@ -1,4 +1,4 @@
-/** Typed access to settings that have not been combined yet. */
+/** Reads single flags as the user has set them, before the options are built and checked against each other. */
 import { type FlagName, flagOf, type FlagValues } from "./flags";
 import { BadUsage, parseSetting, type Settings } from "./settings";
 

@@ -52,7 +52,7 @@ export const remoteFlags = {
 /** The flags of a command that sends REST requests, and prints text or JSON. */
 export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
-/** The responses at these paths have a list of members, by which a Keelson endpoint is recognized. */
+/** The responses of these paths have a `members` array. A response without it does not come from Keelson. */
 type MembersPath = WithQuery<"/overview" | "/activity">;
 
 export interface OverviewWithProblems {
