@@ -45,3 +45,27 @@ test("a self-signed certificate is valid for at most 100 years", () => {
   expect(resultOf("--auto-tls --self-signed-cert-validity=100").kind).toBe("server");
   expect(resultOf("--auto-tls --self-signed-cert-validity=101")).toMatchObject(refusalWith("out of range"));
 });
+
+const clientTls = "--listen-client-urls=https://127.0.0.1:1 --cert-file=c --key-file=k";
+const peerTls = "--listen-peer-urls=https://127.0.0.1:2 --peer-cert-file=c --peer-key-file=k";
+
+test.each([
+  [`${clientTls} --client-cert-auth`, "--client-cert-auth accepts certificates from all of the system's CAs"],
+  [`${peerTls} --peer-client-cert-auth`, "set --peer-trusted-ca-file"],
+  ["--trusted-ca-file=a", "--trusted-ca-file is ignored because client TLS is not enabled"],
+  ["--client-crl-file=l", "--client-crl-file is ignored"],
+  ["--peer-cert-allowed-cn=a", "--peer-cert-allowed-cn is ignored because peer TLS is not enabled"],
+  ["--client-cert-allowed-hostname=a", "--client-cert-allowed-hostname is ignored"],
+  ["--auto-tls", "no client URL uses TLS"],
+  ["--peer-auto-tls", "no peer URL uses TLS"],
+])("%s protects less than it seems to, and gets a warning", (line, warning) => {
+  expect(resultOf(line)).toMatchObject({ kind: "server", warnings: [expect.stringContaining(warning)] });
+});
+
+test.each([
+  `${clientTls} --client-cert-auth --trusted-ca-file=a`,
+  `${secureCluster} --client-cert-auth`,
+  "--listen-client-urls=https://127.0.0.1:1 --auto-tls",
+])("%s gets no warning", (line) => {
+  expect(resultOf(line)).toMatchObject({ kind: "server", warnings: [] });
+});

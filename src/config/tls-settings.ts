@@ -16,9 +16,12 @@ import {
   refuseUnenforcedRestrictions,
   refuseValidityOutOfRange,
   tlsFlagsOf,
+  warnOfAutoTlsWithoutTlsUrl,
   warnOfAvoidableAllowLists,
   warnOfIgnoredAutoTls,
   warnOfPlainUrls,
+  warnOfRestrictionsWithoutTls,
+  warnOfTrustInSystemCas,
 } from "./rules/listener-tls";
 import { readTlsProtocol, type TlsProtocol } from "./rules/tls-protocol";
 import { type Endpoint, hasTls, type TlsSettings } from "./server-options";
@@ -64,6 +67,8 @@ function checkListener(listener: Listener, refuse: Refuse, warnings: string[]): 
   refuseIncompleteKeyPairs(listener, refuse);
   warnOfIgnoredAutoTls(listener, warnings);
   warnOfPlainUrls(listener, warnings);
+  warnOfRestrictionsWithoutTls(listener, warnings);
+  warnOfAutoTlsWithoutTlsUrl(listener, warnings);
   refuseTlsUrlWithoutCertificate(listener, refuse);
   // A listener without a certificate has no TLS, and its other TLS flags are ignored.
   if (!hasCertificate(listener)) return;
@@ -71,6 +76,7 @@ function checkListener(listener: Listener, refuse: Refuse, warnings: string[]): 
   refuseBothAllowLists(listener, refuse);
   refuseUnenforcedRestrictions(listener, refuse);
   warnOfAvoidableAllowLists(listener, warnings);
+  warnOfTrustInSystemCas(listener, warnings);
   refuseSelfSignedPeersWithCa(listener, refuse);
   refuseValidityOutOfRange(listener, refuse);
 }

@@ -84,6 +84,34 @@ export function warnOfPlainUrls({ kind, endpoints, flags, values }: Listener, wa
   }
 }
 
+/** Without a certificate there is no TLS, so these flags restrict nobody. Released versions accept them, so this only warns. */
+export function warnOfRestrictionsWithoutTls(listener: Listener, warnings: string[]): void {
+  const { kind, flags, values } = listener;
+  if (hasCertificate(listener)) return;
+  for (const name of [flags.trustedCaFile, flags.crlFile, flags.allowedCommonNames, flags.allowedHosts])
+    if (values[name].length > 0)
+      warnings.push(
+        `--${name} is ignored because ${kind} TLS is not enabled; set --${flags.certFile} and --${flags.keyFile}, and use https URLs`,
+      );
+}
+
+export function warnOfAutoTlsWithoutTlsUrl(listener: Listener, warnings: string[]): void {
+  const { kind, endpoints, flags } = listener;
+  if (isSelfSigned(listener) && !endpoints.some(hasTls))
+    warnings.push(`--${flags.auto} is set, but no ${kind} URL uses TLS; use https in --listen-${kind}-urls`);
+}
+
+/** As in etcd, the system's CAs are then trusted, and a public CA issues certificates to anyone who has a domain. */
+export function warnOfTrustInSystemCas(listener: Listener, warnings: string[]): void {
+  const { endpoints, flags, values } = listener;
+  // With --secure, the CA is derived from the cluster secret.
+  const hasOwnCa = values[flags.trustedCaFile] !== "" || values.secure;
+  if (values[flags.certAuth] && !hasOwnCa && endpoints.some(hasTls))
+    warnings.push(
+      `--${flags.certAuth} accepts certificates from all of the system's CAs; set --${flags.trustedCaFile} to accept only your own`,
+    );
+}
+
 export function refuseTlsUrlWithoutCertificate(listener: Listener, refuse: Refuse): void {
   const { kind, endpoints, flags } = listener;
   const tlsEndpoint = endpoints.find(hasTls);
