@@ -13,11 +13,11 @@ afterEach(() => {
 });
 afterAll(() => rmSync(directory, { recursive: true, force: true }));
 
-async function bound(url: string): Promise<{ url: string; port: number }> {
+async function bound(url: string): Promise<{ url: string; port: number; server: Server }> {
   const server = createServer((socket) => socket.end("here"));
   servers.push(server);
   const real = await bind(server, url);
-  return { url: real, port: Number(/\d+$/.exec(real)?.[0]) };
+  return { url: real, port: Number(/\d+$/.exec(real)?.[0]), server };
 }
 
 /** Connects and resolves with the first data from the server, or with the error code. */
@@ -58,12 +58,15 @@ test("without IPv6, 0.0.0.0 and [::] bind all IPv4 addresses", async () => {
 });
 
 test("a specific address binds only itself, and localhost binds the IPv4 loopback", async () => {
-  const { port } = await bound("http://localhost:0");
-  expect(await ask({ host: "127.0.0.1", port })).toBe("here");
-  expect(await ask({ host: "::1", port })).toBe("ECONNREFUSED");
-  const six = await bound("http://[::1]:0");
-  expect(await ask({ host: "::1", port: six.port })).toBe("here");
-  expect(await ask({ host: "127.0.0.1", port: six.port })).toBe("ECONNREFUSED");
+  for (const [host, address] of [
+    ["localhost", "127.0.0.1"],
+    ["[::1]", "::1"],
+  ] as const) {
+    const { port, server } = await bound(`http://${host}:0`);
+    // Do not expect a refusal on the other loopback address: another process may listen on the same port there.
+    expect(server.address()).toMatchObject({ address, port });
+    expect(await ask({ host: address, port })).toBe("here");
+  }
 });
 
 test("the error names an address that is in use or not local", async () => {
