@@ -74,11 +74,11 @@ export function requireOneCluster(answers: readonly PeerAnswer[], askedUrls: rea
   }
   const etcd = answers.find(({ isEtcd }) => isEtcd);
   if (etcd !== undefined) throw new Error(cannotMix(etcd.peerUrl));
-  const stranger = answers.find(({ clusterId }) => clusterId !== answer.clusterId);
-  if (stranger !== undefined) {
+  const foreign = answers.find(({ clusterId }) => clusterId !== answer.clusterId);
+  if (foreign !== undefined) {
     throw new Error(
       `--initial-cluster mixes two clusters: ${answer.peerUrl} belongs to ${hexId(answer.clusterId)}, ` +
-        `${stranger.peerUrl} to ${hexId(stranger.clusterId)}`,
+        `${foreign.peerUrl} to ${hexId(foreign.clusterId)}`,
     );
   }
 }

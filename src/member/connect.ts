@@ -121,7 +121,7 @@ export function connect(
       isOutdatedCopy: (id, end, isSecondProcess) =>
         (isSecondProcess && endsBefore(end, receipts.of(id))) || predatesMove(managed.record, id, end),
       outdatedCopy: () => managed.lostEntries(new LostEntriesError(memberId)),
-      stranger(address) {
+      unknownMember(address) {
         if (directory.introduce(address, member.view.leader)) peers.setMembers(directory.addresses());
       },
     },

@@ -63,7 +63,7 @@ export interface PeerHandler {
    * member may simply not have applied the entry that added the peer. The peer may even be the leader. To let the peer
    * connect, pass its address to {@link Peers.setMembers}.
    */
-  stranger?(address: PeerAddress): void;
+  unknownMember?(address: PeerAddress): void;
 }
 
 /** What this member tells about itself in each handshake with a peer. */

@@ -32,7 +32,7 @@ export function openPeers(
   metrics: Metrics,
   memberOf: () => Member | undefined,
   tls: ServerTls,
-  more?: Pick<PeerTransportOptions, "gate" | "answerManaged" | "stranger">,
+  more?: Pick<PeerTransportOptions, "gate" | "answerManaged" | "unknownMember">,
 ): PeerTransport {
   return createPeers({
     ...more,

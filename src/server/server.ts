@@ -141,7 +141,7 @@ async function startLocked(options: ServerOptions, host: ServerHost, ends: Serve
   const opened: { member?: Member; guard?: LostHistoryGuard } = {};
   const { fatal } = ends;
   const peers = openPeers(options, log, fatal, metrics, () => opened.member, tls, {
-    stranger: (caller) => opened.guard?.calledBy(caller),
+    unknownMember: (caller) => opened.guard?.calledBy(caller),
   });
   const progressed = () => ends.progressed?.();
   const { restore: restorer } = await openRestoreIo(keyed, log, progressed);

@@ -45,7 +45,7 @@ function hasLostData(judge: Party, other: Party): boolean {
 }
 
 /** Tells `judge` of an unknown member that has the same cluster id. */
-export function tellOfStranger(judge: Party, { identity }: Party): void {
+export function tellOfUnknownMember(judge: Party, { identity }: Party): void {
   const peerUrls = identity.peerUrls?.() ?? [];
-  if (peerUrls.length > 0) judge.handler.stranger?.({ id: identity.memberId, peerUrls });
+  if (peerUrls.length > 0) judge.handler.unknownMember?.({ id: identity.memberId, peerUrls });
 }

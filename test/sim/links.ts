@@ -10,7 +10,7 @@ import type { PeerAddress, Peers } from "../../src/member/ports";
 import type { Rng } from "../../src/base/rng";
 import { withoutReceipt } from "../../src/transport/peer/codec";
 import type { VirtualClock } from "./clock";
-import { type Party, refusalOf, tellOfStranger } from "./introductions";
+import { type Party, refusalOf, tellOfUnknownMember } from "./introductions";
 
 export interface LinkOptions {
   /**
@@ -272,7 +272,7 @@ export class Links {
     const refusal = refusalOf(endpoint, sender, this.#isPresent(sender));
     if (refusal === undefined) return true;
     if (refusal === "removed") this.#turnAway(endpoint, sender.identity.memberId);
-    else if (refusal === "unknown-member") tellOfStranger(endpoint, sender);
+    else if (refusal === "unknown-member") tellOfUnknownMember(endpoint, sender);
     // A member without data would dial its peers, and be told there. This network has only the messages that Raft sends.
     else if (refusal === "not-ready") endpoint.handler.lostData?.(sender.identity.memberId);
     else if (refusal === "lost-data") {

@@ -7,7 +7,7 @@ import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { Peers } from "../../src/member/ports";
 import type { SeededRng } from "../../src/base/rng";
 import type { VirtualClock } from "./clock";
-import { type Party, refusalOf, tellOfStranger } from "./introductions";
+import { type Party, refusalOf, tellOfUnknownMember } from "./introductions";
 
 /** What can happen to messages. */
 export interface Weather {
@@ -160,7 +160,7 @@ export class Network {
     if (refusal === "removed" && lives) station.handler.removed(target.identity.memberId);
     if (refusal === "lost-data") station.handler.lostData?.(target.identity.memberId);
     if (refusal === "outdated-copy") station.handler.outdatedCopy?.();
-    if (refusal === "unknown-member") tellOfStranger(target, station);
+    if (refusal === "unknown-member") tellOfUnknownMember(target, station);
     return refusal === undefined;
   }
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { encodeJson } from "../../member/requests/peer-json";
-import { silenceMs, StrangerCheck, type Ties, tiesOfData, tiesOfEmpty } from "./belonging";
+import { silenceMs, BelongingCheck, type Ties, tiesOfData, tiesOfEmpty } from "./belonging";
 import type { NodeIo } from "./io";
 import type { Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
@@ -50,10 +50,10 @@ const clone: Place = { hostName: "db-3", advertised: "db-3", peers: "changed" };
 
 const allMoved = surveyOf("new,peer,last", { peer: movedPeer, last: lastMovedPeer });
 
-/** Wraps a `StrangerCheck` with a fake clock, which each call sets. */
+/** Wraps a `BelongingCheck` with a fake clock. Each call takes the current time as an argument. */
 function checkOf(isReached = false) {
   let nowMs = 0;
-  const check = new StrangerCheck(self.incarnation, {
+  const check = new BelongingCheck(self.incarnation, {
     clock: { after: () => () => {}, monotonicMs: () => nowMs },
     request: async () => encodeJson(isReached ? { incarnation: self.incarnation } : {}),
   } as unknown as NodeIo);

@@ -29,7 +29,7 @@ export interface Ties {
   readonly problem: string | undefined;
 }
 
-export class StrangerCheck {
+export class BelongingCheck {
   /** When all stored peer URLs became unreachable. Undefined while a member responds at one. */
   #silentSinceMs: number | undefined;
 

@@ -10,7 +10,7 @@ import type { MemberOptions } from "../../member/member";
 import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
-import { silenceMs, StrangerCheck, tiesOfData, tiesOfEmpty } from "./belonging";
+import { silenceMs, BelongingCheck, tiesOfData, tiesOfEmpty } from "./belonging";
 import { copyRefusal } from "./copies";
 import { ForcedRecovery } from "./forced-recovery";
 import { rivalObstacle } from "./foreign-peers";
@@ -64,7 +64,7 @@ export class Preparation {
   readonly #contacts: Contacts;
   readonly #stages: Stages;
   readonly #closed: AbortSignal;
-  readonly #strangerCheck: StrangerCheck;
+  readonly #belongingCheck: BelongingCheck;
   readonly #forming: Forming;
   readonly #joining: Joining;
   readonly #recovery: ForcedRecovery;
@@ -85,7 +85,7 @@ export class Preparation {
     this.#contacts = contacts;
     this.#stages = parts.stages;
     this.#closed = parts.closed;
-    this.#strangerCheck = new StrangerCheck(incarnation, io);
+    this.#belongingCheck = new BelongingCheck(incarnation, io);
     this.#forming = new Forming(options, io, volume, contacts, incarnation, parts.restoreProgress);
     this.#joining = new Joining(options, io, volume, incarnation);
     this.#recovery = new ForcedRecovery(options, io, volume, contacts, incarnation);
@@ -261,7 +261,7 @@ export class Preparation {
     const hellos = othersIn(found, this.#incarnation);
     const obstacle =
       this.#refuseIfCopy(found) ??
-      (await this.#strangerObstacle(found)) ??
+      (await this.#belongingObstacle(found)) ??
       (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;
     this.#rivals = undefined;
@@ -278,13 +278,13 @@ export class Preparation {
     return start;
   }
 
-  async #strangerObstacle(found: PeerSurvey): Promise<Waiting | undefined> {
+  async #belongingObstacle(found: PeerSurvey): Promise<Waiting | undefined> {
     const { note } = this.#volume;
     const ties =
       note.member === undefined
         ? tiesOfEmpty(this.#contacts.isRecognized, found)
         : tiesOfData(note, { ...this.#options, incarnation: this.#incarnation }, found);
-    return ties && this.#strangerCheck.obstacle(ties);
+    return ties && this.#belongingCheck.obstacle(ties);
   }
 
   async #force(clusterId: string, start: ManagedStart): Promise<Outcome> {
@@ -320,8 +320,8 @@ export class Preparation {
       if (isEmpty) return this.#forming.advance(found);
       return waitingToJoin(reason, noClusterFound(found, this.#stages.trouble));
     }
-    const stranger = await this.#strangerObstacle(found);
-    if (stranger !== undefined) return stranger;
+    const unrelated = await this.#belongingObstacle(found);
+    if (unrelated !== undefined) return unrelated;
     const causes = new Set([this.#stages.trouble?.cause, this.#volume.note.retired?.cause]);
     const waiting = await this.#joining.advance(found, {
       reason,

@@ -113,12 +113,12 @@ export class Remote {
       first,
     );
     this.#preferred = endpoints[views.indexOf(overview)];
-    const strangers = views.flatMap((view, at) =>
+    const foreign = views.flatMap((view, at) =>
       view && view.clusterId !== overview.clusterId
         ? [`${endpoints[at]}: belongs to a different cluster (${view.clusterId})`]
         : [],
     );
-    return { overview, problems: [...failures.map(({ message }) => message), ...strangers] };
+    return { overview, problems: [...failures.map(({ message }) => message), ...foreign] };
   }
 
   /** Tries the endpoints in turn, starting with the one that answered the previous request. */

@@ -48,17 +48,17 @@ function blockedRecoveryWarning(facts: FlagFacts): string | undefined {
   if (!isAutomatic || isChanging || getsNewFlags) return undefined;
   const isEntryOf = ({ url, registeredUrl }: ListedPeer, member: MemberRecord) =>
     member.peerURLs.some((one) => one === url || one === registeredUrl);
-  const strangersOf = ({ ID }: MemberRecord) =>
+  const nonMembersOf = ({ ID }: MemberRecord) =>
     (probeOf(ID)?.listedPeers ?? []).filter((entry) => !members.some((member) => isEntryOf(entry, member)));
   const stale = members.filter((one) => {
     const { size = record.size, listedPeers } = probeOf(one.ID) ?? {};
     const listsAll = members.every(
       (member) => listedPeers?.some((entry) => isEntryOf(entry, member)) ?? true,
     );
-    return size !== record.size || !listsAll || strangersOf(one).length > 0;
+    return size !== record.size || !listsAll || nonMembersOf(one).length > 0;
   });
   if (stale.length === 0) return undefined;
-  const awaited = [...new Set(stale.flatMap(strangersOf).map(({ url }) => url))].sort();
+  const awaited = [...new Set(stale.flatMap(nonMembersOf).map(({ url }) => url))].sort();
   const outcome = awaited.length > 0 ? `wait for ${awaited.join(", ")}` : "not start";
   return (
     `after a total loss, recovery with --restore-from would ${outcome}, because the flags of ${namesOf(stale)} ` +

@@ -210,8 +210,8 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       two.start();
       one.start(two);
       const says = () => void one.transport.send([one.heartbeat(two, 1)]);
-      await until("it is told", () => (says(), two.strangers.length > 0));
-      expect(two.strangers[0]).toEqual(one.address);
+      await until("it is told", () => (says(), two.unknownMembers.length > 0));
+      expect(two.unknownMembers[0]).toEqual(one.address);
       expect(await settled(one.transport.fetchPiece(2n, "a", 0, 100))).toHaveProperty("error");
       expect(two.received).toEqual([]);
       expect(two.transport.activeSinceMs(1n)).toBeUndefined();

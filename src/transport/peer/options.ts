@@ -51,8 +51,8 @@ export interface PeerTransportOptions {
   readonly gate?: SecretGate | undefined;
   /** Answers the requests of managed mode, from `listen` on. */
   readonly answerManaged?: (body: Uint8Array) => Promise<Uint8Array>;
-  /** Called like `PeerHandler.stranger`. */
-  readonly stranger?: (address: PeerAddress) => void;
+  /** Called when a peer that is not a known member connects and sends its URLs. */
+  readonly unknownMember?: (address: PeerAddress) => void;
   readonly clock: Clock;
   readonly rng: Rng;
   readonly log: Logger;

@@ -435,8 +435,8 @@ describe("a handshake", () => {
     expect(two.received).toEqual([]);
     // The introduction contains the id and the URLs of the unknown
     // member, so this member may decide to accept it.
-    expect(two.strangers[0]).toEqual(one.address);
-    two.knows(two.strangers[0]!);
+    expect(two.unknownMembers[0]).toEqual(one.address);
+    two.knows(two.unknownMembers[0]!);
     await until("they are connected", () => two.connected(one));
   });
 

@@ -65,7 +65,7 @@ export class PeerPort implements IncomingPort {
     if (handler.isRemoved(hello.from)) return "removed";
     if (!this.host.isMember(hello.from)) {
       const { from: id, peerUrls } = hello;
-      if (peerUrls.length > 0) for (const told of [handler, options]) told.stranger?.({ id, peerUrls });
+      if (peerUrls.length > 0) for (const told of [handler, options]) told.unknownMember?.({ id, peerUrls });
       return "unknown-member";
     }
     return this.#judgeProcess(hello, handler);

@@ -41,7 +41,7 @@ export abstract class StubMember implements PeerHandler {
   abstract readonly transport: Peers;
   readonly received: PeerMessage[] = [];
   readonly removedBy: bigint[] = [];
-  readonly strangers: PeerAddress[] = [];
+  readonly unknownMembers: PeerAddress[] = [];
   readonly removedIds = new Set<bigint>();
   /** The ids for which `hasLived` returns true: members that are known to have had data before. */
   readonly livedIds = new Set<bigint>();
@@ -119,8 +119,8 @@ export abstract class StubMember implements PeerHandler {
     this.outdatedReports++;
   }
 
-  stranger(address: PeerAddress): void {
-    this.strangers.push(address);
+  unknownMember(address: PeerAddress): void {
+    this.unknownMembers.push(address);
   }
 
   heartbeat(to: Pick<StubMember, "id">, readRound: number): PeerMessage {
