@@ -37,6 +37,24 @@ test("a slow fsync is marked in the table of members, and explained below it", a
   }
 });
 
+test("the request latency is marked while the verdict is Slow", async () => {
+  const server = await startKeelson({ wrapper: slowSyncs(150, join(scratchDir("strace"), "output")) });
+  try {
+    const page = await browser.page([server.url]);
+    await visit(page, `${server.url}/ui/`);
+    const latency = page.locator("#live-vitals a", { hasText: "Latency" }).locator(".state.warn");
+    const isMarked = async () => {
+      await new RestoreClient(server.url).put({ key: "value" });
+      return latency.isVisible();
+    };
+    await until("the latency is marked", isMarked, 60_000);
+    await says(page, "#live-verdict", "Slow");
+    await page.context().close();
+  } finally {
+    await server.kill();
+  }
+});
+
 test("a missing backup is explained below Last backup, which links only to a page that lists the copy", async () => {
   const server = await startKeelson();
   try {

@@ -20,6 +20,7 @@ import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { bytesOf, countOf, spanOf } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
+import { slowRequestMs } from "../../service/status/slowness";
 import { clientUrlOf, nameOfId, plainText, skewText } from "../words";
 import { Conditions } from "./conditions";
 import { FullIn } from "./space/forecast";
@@ -43,6 +44,10 @@ function hasProblem({ conditions }: ClusterView, name: ConditionName): boolean {
 /** A figure is marked only together with its condition, so that the page always says why. */
 function isSlowFsync(view: ClusterView, p99Ms: number | undefined): boolean {
   return (p99Ms ?? 0) >= fsyncWarningMs && hasProblem(view, "disk");
+}
+
+function isSlowRequest({ verdict }: ClusterView, p99Ms: number): boolean {
+  return p99Ms >= slowRequestMs && verdict.slowness !== undefined;
 }
 
 function isShortOfSpace({ diskFreeBytes = Infinity, diskFreeShare = 1 }: MemberStatus): boolean {
@@ -70,7 +75,10 @@ export const overview: Page = {
             <Vitals
               all={series}
               nowMs={request.nowMs}
-              isWarning={(name, sample) => name === "fsyncP99Ms" && isSlowFsync(view, sample)}
+              isWarning={(name, sample) =>
+                (name === "fsyncP99Ms" && isSlowFsync(view, sample)) ||
+                (name === "requestP99Ms" && isSlowRequest(view, sample))
+              }
             />
           </div>
           <Live id="remedies" as="div" still class="remedies">

@@ -201,3 +201,11 @@ test("a standby is advised neither to limit its history nor to delete keys", () 
   expect(JSON.stringify(findings)).toContain("Raise --quota-backend-bytes");
   expect(JSON.stringify(findings)).not.toMatch(/auto-compaction-retention|delete them/);
 });
+
+test("several slow disks share one sentence, the slowest first", () => {
+  const members = reportWith({}).members.map((member, at) => ({
+    ...member,
+    figures: { ...figures, fsyncP99Ms: [20, 1, 80][at]! },
+  }));
+  expect(problemsWith({ members })).toBe("warn: The fsync latency (p99) is 80 ms on m3 and 20 ms on m1.");
+});

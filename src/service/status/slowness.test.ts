@@ -94,6 +94,13 @@ test("slowness ranks below a lost member and a risk, and is not hidden by them",
   });
 });
 
+test("the verdict names only the first of several slow disks", () => {
+  const { sentence, reasons } = verdictOf([{ fsyncP99Ms: 300 }, { fsyncP99Ms: 200 }, { fsyncP99Ms: 150 }]);
+  expect([sentence, ...reasons].filter((text) => text.includes("fsync latency"))).toEqual([
+    "The fsync latency on n1 is 300 ms (p99).",
+  ]);
+});
+
 test("a single local member, which is displayed without a warning, does not hide slowness", () => {
   const own = {
     id: "1",

@@ -226,7 +226,9 @@ function withFailures(found: Verdict, members: readonly JudgedMember[], sight: V
 function withSpeed(found: Verdict, [slowness, ...further]: readonly Slowness[]): Verdict {
   if (slowness === undefined || !canWrite({ verdict: found })) return found;
   const risks = found.kind === "at-risk" ? [found.sentence] : [];
-  const reasons = [slowness.fix, ...further.slice(0, 2).map(({ sentence }) => sentence), ...risks];
+  // The condition `disk` lists all slow disks in one sentence.
+  const others = further.filter(({ cause }) => cause !== "disk" || slowness.cause !== "disk");
+  const reasons = [slowness.fix, ...others.slice(0, 2).map(({ sentence }) => sentence), ...risks];
   const besides = { ...found, reasons: [...found.reasons, slowness.sentence] };
   return { ...worstOf([besides, verdict("slow", slowness.sentence, reasons)]), slowness };
 }

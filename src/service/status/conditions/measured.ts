@@ -23,7 +23,7 @@ import {
   isOfClient,
   judgeBackup,
   judgeCertificates,
-  judgeFsync,
+  judgeFsyncs,
   judgeHistory,
   judgeOpenFiles,
   judgeSpace,
@@ -119,7 +119,7 @@ function disk(members: readonly Answering[]): Condition[] {
       const text = `fsync is disabled on ${name}: a power failure can lose acknowledged writes.`;
       return { ...critical("disk", text, "Remove --unsafe-no-fsync."), advisory: true };
     }),
-    ...worstFirst(syncs, ({ p99Ms }) => p99Ms).map(({ name, p99Ms }) => judgeFsync(`on ${name}`, p99Ms)),
+    ...judgeFsyncs(worstFirst(syncs, ({ p99Ms }) => p99Ms)),
   ]);
 }
 

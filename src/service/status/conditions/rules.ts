@@ -11,7 +11,15 @@ import {
 import { conditionTable } from "../../../base/domain/condition-table";
 import { spareOf } from "../../../base/domain/majority";
 import { dayMs, hourMs } from "../../../base/text/duration";
-import { bytesOf, countOf, millisecondsOf, percentOf, spanOf, written } from "../../../base/text/format";
+import {
+  bytesOf,
+  countOf,
+  listOf,
+  millisecondsOf,
+  percentOf,
+  spanOf,
+  written,
+} from "../../../base/text/format";
 import { isFreezeAlarm, unfreezeAdvice } from "../../../base/domain/migration-freeze";
 import {
   backupAdvice,
@@ -34,6 +42,16 @@ const span = (ms: number): string => written(spanOf(ms));
 export function judgeFsync(where: string, p99Ms: number): Condition {
   const text = `The fsync latency ${where} is ${written(millisecondsOf(p99Ms))} (p99).`;
   return p99Ms < disk.levels.fsyncWarningMs ? verified("disk", text) : warning("disk", text);
+}
+
+/** Slow disks often have a common cause, so they share one sentence. */
+export function judgeFsyncs(
+  members: readonly { readonly name: string; readonly p99Ms: number }[],
+): Condition[] {
+  const slow = members.filter(({ p99Ms }) => p99Ms >= disk.levels.fsyncWarningMs);
+  if (slow.length < 2) return members.map(({ name, p99Ms }) => judgeFsync(`on ${name}`, p99Ms));
+  const latencies = slow.map(({ name, p99Ms }) => `${written(millisecondsOf(p99Ms))} on ${name}`);
+  return [warning("disk", `The fsync latency (p99) is ${listOf(latencies)}.`)];
 }
 
 type Sizes = Pick<Figures, "databaseBytes" | "quotaBytes" | "diskFreeBytes" | "diskFreeShare">;
