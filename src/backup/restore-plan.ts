@@ -284,7 +284,8 @@ function whyNot(destination: string, contents: Contents, point: RestorePoint): s
     return `${failure}: it is before the oldest backup, ${described(oldest.revision, oldest.takenAtMs)}`;
   }
   const spans = spansOf(contents);
-  if (spans.length === 0) return `${failure}: there is no archived log; restore one of the backups instead`;
+  if (spans.length === 0)
+    return `${failure}: there is no archived log; restore one of the backups instead, which keelson backup list shows`;
   const isAfter = spans.every(
     (span) => (point.revision ?? -1) > span.untilRevision || (point.timeMs ?? -1) > span.untilMs,
   );

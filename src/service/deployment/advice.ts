@@ -177,5 +177,5 @@ export function tlsAdvice(deployment: Deployment): string {
 export function backupAdvice(deployment: Deployment): string {
   return deployment === "helm"
     ? "Set the Helm value backup.to."
-    : "Add a backup schedule to the setup file and run keelson apply, or set one on the console's Backups page.";
+    : "Add a backup schedule with keelson backup schedule set --when hourly --log-interval 1m --to DESTINATION.";
 }
