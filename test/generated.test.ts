@@ -7,7 +7,7 @@ import { topicGroups } from "../src/console/manual";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { scratchDir } from "./tools/server";
 
-const writtenByHand = "older-releases";
+const writtenByHand = new Set(["special-cases", "older-releases"]);
 
 test("the generated code and manual pages are current; otherwise run npm run generate", async () => {
   const copy = scratchDir("generate");
@@ -17,7 +17,7 @@ test("the generated code and manual pages are current; otherwise run npm run gen
   const generated = [...new Glob("src/proto/gen/**/*.ts").scanSync(repositoryDir)];
   expect(generated.length).toBeGreaterThan(5);
   const reference = topicGroups["Reference"]!.map(({ name }) => name).filter(
-    (name) => name !== writtenByHand,
+    (name) => !writtenByHand.has(name),
   );
   generated.push(...["README", ...reference].map((name) => `web/docs/${name}.md`));
   for (const path of generated) await Bun.write(join(copy, path), "");

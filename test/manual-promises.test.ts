@@ -62,8 +62,9 @@ function hasTest(source: string, title: string): boolean {
   return /^ *(?:test|slowTest|isolatedTest)(?:\.concurrent)?(?:\.each|\.skipIf)?$/.test(calls.at(-1) ?? "");
 }
 
+/** The other reference pages are generated from the source, or describe earlier releases. */
 const pages = topics
-  .filter((topic) => !topicGroups["Reference"]!.includes(topic))
+  .filter((topic) => topic.name === "special-cases" || !topicGroups["Reference"]!.includes(topic))
   .map(({ name, text }) => ({ name, text: text.source }));
 const guarantees = pageText("web/docs/guarantees.md");
 

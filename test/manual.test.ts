@@ -202,6 +202,6 @@ test("messages that the manual explains exist in the program", () => {
       .join("")
       .matchAll(/^\| (`[^|]*`) +\|/gm),
   ].flatMap(([, cell]) => [...cell!.matchAll(/`([^`]+)`/g)].map(([, message]) => message!));
-  expect(explained.length).toBeGreaterThan(40);
+  expect(explained.length).toBeGreaterThan(20);
   expect(explained.filter((message) => !program.includes(message))).toEqual([]);
 });

@@ -26,6 +26,9 @@ import plotsScript from "../../web/plots.client.js" with { type: "text" };
 import plotsSheet from "../../web/plots.css" with { type: "text" };
 import iconSprite from "../../web/icons.svg" with { type: "text" };
 import mark from "../../web/mark.svg" with { type: "text" };
+import memberStatesDiagram from "../../web/docs/images/member-states.svg" with { type: "text" };
+import timelineDiagram from "../../web/docs/images/timeline.svg" with { type: "text" };
+import writeAndReadDiagram from "../../web/docs/images/write-and-read.svg" with { type: "text" };
 import keysPicture from "../../web/docs/images/keys.png" with { type: "file" };
 import overviewPicture from "../../web/docs/images/overview.png" with { type: "file" };
 import restorePicture from "../../web/docs/images/restore.png" with { type: "file" };
@@ -94,11 +97,34 @@ export const assetPaths = {
   monoFont: fonts["geist-mono.woff2"],
 } as const;
 
-/** The path of each picture of the manual, by the link that its page uses. */
-export const picturePaths: ReadonlyMap<string, string> = new Map([
-  ["images/keys.png", embed("keys", "png", readFileSync(keysPicture))],
-  ["images/overview.png", embed("overview", "png", readFileSync(overviewPicture))],
-  ["images/restore.png", embed("restore", "png", readFileSync(restorePicture))],
+/** Pages set an image's width and height, so that the layout does not shift while it loads. */
+interface Picture {
+  readonly src: string;
+  readonly width: number;
+  readonly height: number;
+}
+
+function screenshot(name: string, file: string): [link: string, Picture] {
+  const content = readFileSync(file);
+  // These are the first two fields of the header chunk, with which every PNG file starts.
+  const size = { width: content.readUInt32BE(16), height: content.readUInt32BE(20) };
+  return [`images/${name}.png`, { src: embed(name, "png", content), ...size }];
+}
+
+function diagram(name: string, text: string): [link: string, Picture] {
+  const [, width, height] = /viewBox="0 0 (\d+) (\d+)"/.exec(text)!;
+  const size = { width: Number(width), height: Number(height) };
+  return [`images/${name}.svg`, { src: embed(name, "svg", Buffer.from(text)), ...size }];
+}
+
+/** The manual's images, keyed by their path in the Markdown source. */
+export const pictures: ReadonlyMap<string, Picture> = new Map([
+  screenshot("keys", keysPicture),
+  screenshot("overview", overviewPicture),
+  screenshot("restore", restorePicture),
+  diagram("member-states", memberStatesDiagram),
+  diagram("timeline", timelineDiagram),
+  diagram("write-and-read", writeAndReadDiagram),
 ]);
 
 const gzipped = promisify(gzip);

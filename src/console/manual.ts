@@ -17,6 +17,7 @@ import glossaryText from "../../web/docs/glossary.md" with { type: "text" };
 import guaranteesText from "../../web/docs/guarantees.md" with { type: "text" };
 import helmText from "../../web/docs/helm.md" with { type: "text" };
 import helmValuesText from "../../web/docs/helm-values.md" with { type: "text" };
+import howItWorksText from "../../web/docs/how-it-works.md" with { type: "text" };
 import installText from "../../web/docs/install.md" with { type: "text" };
 import kubernetesText from "../../web/docs/kubernetes.md" with { type: "text" };
 import limitsText from "../../web/docs/limits.md" with { type: "text" };
@@ -31,6 +32,7 @@ import restText from "../../web/docs/rest.md" with { type: "text" };
 import restoreText from "../../web/docs/restore.md" with { type: "text" };
 import safeguardsText from "../../web/docs/safeguards.md" with { type: "text" };
 import spaceText from "../../web/docs/space.md" with { type: "text" };
+import specialCasesText from "../../web/docs/special-cases.md" with { type: "text" };
 import standbyText from "../../web/docs/standby.md" with { type: "text" };
 import statesText from "../../web/docs/states.md" with { type: "text" };
 import tlsText from "../../web/docs/tls.md" with { type: "text" };
@@ -56,8 +58,14 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
     {
       name: "quick-start",
       text: markdown(quickStartText),
-      summary: "Start a demo cluster, watch a failover, and learn the everyday commands.",
+      summary: "Start a demo cluster, undo a deletion, watch a failover, and learn the everyday commands.",
       keywords: "demo, tutorial, getting started, quickstart",
+    },
+    {
+      name: "how-it-works",
+      text: markdown(howItWorksText),
+      summary: "Writes and reads, history and backups, and how members join, fail and are repaired.",
+      keywords: "architecture, concepts, design, internals",
     },
     {
       name: "console",
@@ -295,9 +303,15 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       keywords: "schema, SQL",
     },
     {
+      name: "special-cases",
+      text: markdown(specialCasesText),
+      summary: "The exact rules for the setup file, undeleting, copied machines, standbys and memory.",
+      keywords: "exceptions, edge cases",
+    },
+    {
       name: "older-releases",
       text: markdown(olderReleasesText),
-      summary: "The upgrade steps for 0.5.0 and earlier releases.",
+      summary: "The upgrade steps for 0.6.0 and earlier releases.",
       keywords: "older releases, skip a release",
     },
   ],

@@ -17,6 +17,9 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "formats#setup-file": "file-format",
     "commands#keelson-apply": "command-options",
     rest: "rest-api",
+    "special-cases#versions-of-the-setup-file": "which-version-of-the-file-is-in-effect",
+    "special-cases#changes-outside-the-setup-file": "changes-outside-the-file",
+    "special-cases#the-setup-file-after-a-restore-or-migration": "after-a-migration-or-a-promotion",
   },
   backups: {
     "#schedule-backups": "schedule-them schedule-syntax",
@@ -80,7 +83,8 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "kubernetes#run-under-kubeadm": "the-image-for-kubeadm drop-in-etcd-image",
   },
   guarantees: {
-    "#durability": "what-is-promised what-an-error-means durability-and-consistency failed-requests",
+    "#the-ten-main-guarantees":
+      "what-is-promised what-an-error-means durability-and-consistency failed-requests durability consistency",
     "#limitations": "what-is-not-promised",
     "#members-and-upgrades": "other-guarantees",
   },
@@ -106,7 +110,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   },
   limits: {
     "#console-limits": "in-the-console",
-    "space#memory": "watchers slow-readers",
+    "special-cases#memory-limits": "watchers slow-readers",
     "space#nospace": "when-the-database-is-full",
     "etcd#differences-from-etcd": "not-in-this-release",
   },
@@ -135,6 +139,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "states#member-states": "member-states",
     "states#verdicts": "verdicts",
     "states#wait-reasons": "why-a-member-waits",
+    "special-cases#copied-and-reused-machines": "copied-and-reused-machines",
   },
   migration: {
     "#migrate-in-place": "in-place",
@@ -166,6 +171,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "#add-and-remove-a-member": "the-cluster cluster-administration",
     "access#admin-token": "the-token",
   },
+  restore: { "special-cases#writes-in-a-set-aside-directory": "recover-writes-from-a-set-aside-directory" },
   safeguards: {
     "#moments": "named-moments",
     "#automatic-rollback": "save-with-a-way-back",
@@ -181,6 +187,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "troubleshooting#corrupt-alarm": "corrupt",
     "kubernetes#limit-events": "protect-a-kubernetes-cluster-from-its-events",
     "kubernetes#host-many-control-planes": "host-many-control-planes-on-one-cluster",
+    "special-cases#memory-limits": "memory",
   },
   states: { "#conditions": "doctor-checks" },
   tls: {
@@ -206,6 +213,7 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   upgrades: {
     "older-releases":
       "upgrading-to-0-5-0 upgrading-to-0-4-0 upgrading-to-0-3-0 upgrading-from-0-2-0-or-0-1-0 from-0-1-0",
+    "older-releases#upgrade-from-0-6-0": "upgrade-from-0-6-0",
   },
 };
 

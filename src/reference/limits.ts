@@ -54,7 +54,7 @@ function sections(): Record<string, readonly Row[]> {
       ["Operations per transaction", withFlag("max-txn-ops")],
       ["Operations and comparisons, including nested ones", limit("state/txn/validate.ts", "nestedOpsMax")],
       [
-        "Response to a transaction or range delete, if the [memory](space.md#memory) suffices",
+        "Response to a transaction or range delete, if the [memory](special-cases.md#memory-limits) suffices",
         shared("txnResponseBytesMax"),
       ],
       ["Response with an idempotency key", shared("storedResponseBytesMax")],
@@ -130,7 +130,7 @@ export function limitsPage(): string[] {
   return [
     "# Limits",
     generatedMark,
-    "This page lists the fixed limits, and the defaults of those that have a flag. For shared limits, and those that depend on the member's memory, see [Memory](space.md#memory).",
+    "This page lists the fixed limits, and the defaults of those that have a flag. For shared limits, and those that depend on the member's memory, see [Memory](special-cases.md#memory-limits).",
     ...Object.entries(sections()).flatMap(([heading, rows]) => [
       `## ${heading}`,
       table(["Resource", "Limit"], rows),

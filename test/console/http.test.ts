@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { assetPaths, picturePaths } from "../../src/console/assets";
+import { assetPaths, pictures } from "../../src/console/assets";
 import { actions, pages } from "../../src/console/pages";
 import { at, RestHarness } from "../rest/harness";
 import { scratchDir } from "../tools/server";
@@ -93,7 +93,7 @@ describe("assets", () => {
     const gzipBytes = await sentBytes(Object.values(texts));
     expect(gzipBytes).toBeLessThanOrEqual(100 * 1024);
     expect(await sentBytes([font, monoFont])).toBeLessThanOrEqual(60 * 1024);
-    expect(await sentBytes([...picturePaths.values()])).toBeLessThanOrEqual(150 * 1024);
+    expect(await sentBytes(Array.from(pictures.values(), ({ src }) => src))).toBeLessThanOrEqual(150 * 1024);
     expect(gzipBytes).toBeGreaterThan(10_000);
   });
 

@@ -124,6 +124,7 @@ const rows: readonly Row[] = [
       "Frequent leader changes",
       "Clients cannot connect",
       "Permission is denied",
+      "The root password is lost",
       "A revision has been compacted",
       "The check before a restart fails",
       "Flags are out of date",

@@ -97,6 +97,10 @@ test("the demo has data, load and backups, survives failovers, and leaves anothe
     await loadContinues();
     const { revision } = (await under("config")).header!;
 
+    const deletions = (await shell("keelson undelete", { KEELSON_ENDPOINTS: endpoints })).out;
+    expect(deletions).toContain("--namespace billing");
+    expect(deletions).not.toContain("/registry/pods/");
+
     for (const line of suggestions) {
       const { code, error } = await shell(line, {
         KEELSON_ENDPOINTS: endpoints,
@@ -104,6 +108,9 @@ test("the demo has data, load and backups, survives failovers, and leaves anothe
       // On a busy machine, the status may be "Slow", which has its own exit code.
       if (line !== "keelson status" || error !== "") expect({ line, code, error }).toMatchObject({ code: 0 });
     }
+
+    const restored = await under("/registry/deployments/billing");
+    expect(restored.kvs).toHaveLength(2);
 
     const managed = await shell("keelson managed status -w json", { KEELSON_ENDPOINTS: endpoints });
     expect(JSON.parse(managed.out)).toMatchObject({ managed: true, size: 3 });

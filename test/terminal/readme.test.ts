@@ -98,6 +98,7 @@ test("the quick start's commands work with the demo", async () => {
     `serve ${quoted(manualBlock("quick start: demo"))} KEELSON_ENDPOINTS`,
     ...blocks.flatMap(({ text }) => checksOf(text)),
     ...checksOf(manualBlock("quick start: explore")),
+    ...checksOf(manualBlock("quick start: undelete")),
     "interrupt",
   ]);
 });

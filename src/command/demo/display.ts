@@ -1,6 +1,7 @@
 /** Prints the demo's instructions and events: as text, or as one JSON object per line. */
 import { paint, printLines } from "../framework/output";
 import type { Change, DemoCluster } from "./cluster";
+import { deletedNamespace } from "./sample-data";
 
 export const commandsHint = "Commands: stop [member], kill [member], start [member], status, quit.";
 
@@ -9,7 +10,8 @@ export const suggestions = [
   "keelson top",
   "keelson ctl get config/ --prefix",
   "keelson ctl history /registry/deployments/shop/checkout",
-  "keelson restore --to demo-start --prefix /registry/pods/ --dry-run",
+  "keelson undelete",
+  `keelson undelete --namespace ${deletedNamespace} --yes`,
 ];
 
 function membersOf(cluster: DemoCluster) {

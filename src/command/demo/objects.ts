@@ -20,6 +20,8 @@ function timestamp(): string {
 }
 
 const digest = (text: string): string => Bun.SHA256.hash(text, "hex");
+const uidOf = (text: string): string =>
+  digest(text).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5");
 const imageOf = ({ namespace, name, generation }: App) =>
   `registry.example.com/${namespace}/${name}:1.${generation}.0`;
 
@@ -46,7 +48,7 @@ function entry(
   const [directory, apiVersion] = kinds[kind];
   const [name, namespace] = path.split("/").toReversed();
   const key = `/registry/${directory}/${path}`;
-  const uid = digest(key).replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, "$1-$2-$3-$4-$5");
+  const uid = uidOf(key);
   const fieldsV1 = Object.fromEntries(Object.keys(body).map((field) => [`f:${field}`, {}]));
   const managedFields = [
     { manager, operation: "Update", apiVersion, time: timestamp(), fieldsType: "FieldsV1", fieldsV1 },
@@ -60,6 +62,12 @@ export function namespace(name: string): Entry {
     spec: { finalizers: ["kubernetes"] },
     status: { phase: "Active" },
   });
+}
+
+/** A namespace whose deletion has been requested. Kubernetes deletes its contents next, and the namespace last. */
+export function terminatingNamespace(name: string): Entry {
+  const body = { spec: { finalizers: ["kubernetes"] }, status: { phase: "Terminating" } };
+  return entry("Namespace", name, "kubectl", body, { deletionTimestamp: timestamp() });
 }
 
 export const nodeName = (index: number): string => `worker-${String(index + 1).padStart(2, "0")}`;
@@ -113,9 +121,19 @@ export function deployment(app: App, updatedReplicas: number): Entry {
   );
 }
 
-function podPath({ namespace, name, generation }: App, replica: number): string {
-  const [set, own] = [digest(`${name} ${generation}`), digest(`${name} ${generation} ${replica}`)];
-  return `${namespace}/${name}-${set.slice(0, 9)}-${own.slice(0, 5)}`;
+function replicaSetName({ name, generation }: App): string {
+  return `${name}-${digest(`${name} ${generation}`).slice(0, 9)}`;
+}
+
+function podPath(app: App, replica: number): string {
+  const suffix = digest(`${app.name} ${app.generation} ${replica}`).slice(0, 5);
+  return `${app.namespace}/${replicaSetName(app)}-${suffix}`;
+}
+
+/** Without an owner, the deletion of a pod in a rollout would look like an accident to `keelson undelete`. */
+function ownerOfPods(app: App) {
+  const name = replicaSetName(app);
+  return { apiVersion: "apps/v1", kind: "ReplicaSet", name, uid: uidOf(name), controller: true };
 }
 
 export function pod(app: App, replica: number, nodeIndex: number, phase: "Pending" | "Running"): Entry {
@@ -131,7 +149,8 @@ export function pod(app: App, replica: number, nodeIndex: number, phase: "Pendin
   };
   const spec = { ...podSpecOf(app), nodeName: nodeName(nodeIndex) };
   const manager = isRunning ? "kubelet" : "kube-controller-manager";
-  return entry("Pod", path, manager, { spec, status }, { labels: { app: app.name } });
+  const metadata = { labels: { app: app.name }, ownerReferences: [ownerOfPods(app)] };
+  return entry("Pod", path, manager, { spec, status }, metadata);
 }
 
 export function service(app: App, index: number): Entry {

@@ -10,6 +10,9 @@ export interface Write {
 
 export const nodeCount = 12;
 
+/** The sample data includes the deletion of this namespace, so that the user has something to undelete. */
+export const deletedNamespace = "billing";
+
 const replicasByApp = {
   "shop/checkout": 4,
   "shop/cart": 6,
@@ -64,6 +67,22 @@ export class SampleData {
     }
     for (const [key, values] of Object.entries(settings)) for (const value of values) yield [{ key, value }];
     yield* this.#rollout(this.apps[0]!);
+    yield* this.#createAndDeleteNamespace();
+  }
+
+  *#createAndDeleteNamespace(): Generator<readonly Write[]> {
+    const namespace = objects.namespace(deletedNamespace);
+    const contents = ["invoices", "reminders"].flatMap((name, index) => {
+      const app = { namespace: deletedNamespace, name, replicas: 2, generation: 1 };
+      return [
+        objects.configMap(app, "info"),
+        objects.service(app, this.apps.length + index),
+        objects.deployment(app, app.replicas),
+      ];
+    });
+    yield [namespace, ...contents];
+    yield [objects.terminatingNamespace(deletedNamespace)];
+    for (const { key } of [...contents, namespace]) yield [{ key }];
   }
 
   /** Yields the steps of rolling updates, without end. */

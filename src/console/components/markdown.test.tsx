@@ -60,9 +60,18 @@ test("every picture of the manual is served, and any other is replaced by its de
   const sources = topics.flatMap(({ text }) => text.body.text.match(/(?<=<img src=")[^"]*/g) ?? []);
   expect(sources).toHaveLength(topics.flatMap(({ text }) => text.source.match(/!\[/g) ?? []).length);
   expect(sources).not.toEqual([]);
-  for (const source of sources)
-    expect((await assetAnswer(source, "gzip"))?.headers).toMatchObject({ "content-type": "image/png" });
+  for (const source of sources) {
+    const type = source.endsWith(".svg") ? "image/svg+xml; charset=utf-8" : "image/png";
+    expect((await assetAnswer(source, "gzip"))?.headers).toMatchObject({ "content-type": type });
+  }
   expect(markdown("# T\n\n![a <b>](https://elsewhere/x.png)").body.text).toBe("<p>a &lt;b&gt;</p>");
+});
+
+test.each([
+  ["images/keys.png", 'width="1200" height="710"'],
+  ["images/timeline.svg", 'width="680" height="330"'],
+])("%s is shown with its size", (link, size) => {
+  expect(markdown(`# T\n\n![a](${link})`).body.text).toContain(size);
 });
 
 test("a comment is hidden, and other HTML is shown as text", () => {

@@ -4,7 +4,7 @@
  * becomes markup.
  */
 import { marked, type Token, type Tokens } from "marked";
-import { picturePaths } from "../assets";
+import { pictures } from "../assets";
 import type { Child, Html } from "../html";
 import { CopyButton } from "./values";
 
@@ -183,7 +183,8 @@ function inline(tokens: readonly Token[] | undefined): Child {
         return <br />;
       case "image": {
         const { href, text } = token as Tokens.Image;
-        return picturePaths.has(href) ? <img src={picturePaths.get(href)} alt={plain(text)} /> : plain(text);
+        const picture = pictures.get(href);
+        return picture === undefined ? plain(text) : <img {...picture} alt={plain(text)} />;
       }
       case "link": {
         const { href: written, tokens: content } = token as Tokens.Link;

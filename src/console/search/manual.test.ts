@@ -20,6 +20,15 @@ test.each([
   expect((await hrefsFor(text))[0]).toBe(`/ui/help/${name}`);
 });
 
+test.each([
+  ["forgot root password", "troubleshooting#the-root-password-is-lost"],
+  ["out of memory", "troubleshooting#a-member-runs-out-of-memory"],
+  ["split brain", "troubleshooting#peers-have-other-data"],
+  ["clone production", "backups#start-a-test-cluster"],
+])("a search for %s finds the section %s first", async (text, section) => {
+  expect((await hrefsFor(text))[0]).toBe(`/ui/help/${section}`);
+});
+
 test("each title and keyword finds its own page first", async () => {
   const misses: string[] = [];
   for (const { name, text, keywords } of topics) {
