@@ -29,6 +29,8 @@ const figures = [
   { key: "cpu", title: "CPU per write", unit: "us", ownGoal: 1.2 },
   { key: "p50", title: "write p50", unit: "ms", ownGoal: 1.2 },
   { key: "p99", title: "write p99", unit: "ms", ownGoal: 1.2 },
+  // A control: the generator does the same work in every minute, so its cost changes with the speed of the machine.
+  { key: "generator", title: "CPU of the load generator", unit: "cores", ownGoal: undefined },
 ] as const;
 
 /** A client that writes a key of its own, lists and watches. It disconnects without ending its lease or its watch. */
@@ -73,7 +75,7 @@ export const soakScenario: Scenario = {
   ],
   rows: figures.flatMap(({ key, title, unit, ownGoal }) => [
     lower(key, `minutes 45 to 60: ${title}`, unit),
-    { ...lower(`${key} growth`, "  relative to minutes 15 to 30", "x"), ownGoal },
+    { ...lower(`${key} growth`, "  relative to minutes 15 to 30", "x"), ...(ownGoal && { ownGoal }) },
   ]),
   async run(bench) {
     const options = { ...(bench.quick ? quick : full), perSecond: 500 };
