@@ -213,7 +213,7 @@ export const refusals = {
     "keelson: this standby copies its users and roles from its source; change them there",
   ),
   standbyPasswords: unavailable(
-    "keelson: password logins are suspended until this standby has copied its source's passwords; use a certificate, or retry later if the standby is following its source. If it is not, log in as root over loopback",
+    "keelson: password logins are suspended until this standby has copied its source's passwords; use a certificate, or retry later. If the source has been unreachable for 30 s, log in as root over loopback",
   ),
   standbyUnprotected: failedPrecondition(
     "keelson: the source of this standby requires credentials, so only loopback clients are served; use --secure, enable authentication, or require client certificates on all listeners",

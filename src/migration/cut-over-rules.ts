@@ -8,7 +8,7 @@
  */
 
 /** Without --freeze-source, the cut-over waits until the source has had no writes for this long. */
-const quietMs = 2_000;
+export const quietMs = 2_000;
 /** If a round takes longer than this, the backlog of writes may be too large for a short cut-over. */
 const roundMsMax = 2_000;
 /** The source is frozen once a rehearsal of the cut-over takes less than this, or after `rehearsalsMax` of them. */

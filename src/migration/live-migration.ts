@@ -12,6 +12,7 @@ import {
   type FailureFacts,
   mayUnfreeze,
   nextStep,
+  quietMs,
   type Rehearsal,
   remainingPreparation,
   type Step,
@@ -49,6 +50,7 @@ const upkeepIntervalMs = 10_000;
  * revisions that the target has not received yet.
  */
 const copiesMax = 3;
+const stopWritesText = "waiting for writes to the source to stop; stop its clients, or use --freeze-source";
 
 /** The state that lasts as long as one watch on the source. */
 interface Watch {
@@ -198,8 +200,23 @@ export class LiveMigration {
       await sleep(source.clock, pollMs, source.signal);
       if (this.#nowMs() >= this.#upkeep.atMs + upkeepIntervalMs) await compare();
     }
+    // A paused standby withdraws no access, so it must not wait for clients that nobody stops.
+    if (!options.freezesSource && !this.#isFrozen) await this.#awaitQuietSource();
     await standby.takeOver();
+    options.display.say("paused the standby");
     return this.#followToEnd();
+  }
+
+  async #awaitQuietSource(): Promise<void> {
+    const { source, options } = this;
+    const staysQuiet = async (): Promise<boolean> => {
+      const before = await source.revision();
+      await sleep(source.clock, quietMs, source.signal);
+      return (await source.revision()) === before;
+    };
+    if (await staysQuiet()) return;
+    options.display.say(stopWritesText);
+    while (!(await staysQuiet()));
   }
 
   async #copy(): Promise<void> {
@@ -303,7 +320,7 @@ export class LiveMigration {
         return undefined;
       case "awaitQuiet":
         if (hasNewWrites && !watch.hasAskedToStopWrites) {
-          display.say("waiting for writes to the source to stop; stop its clients, or use --freeze-source");
+          display.say(stopWritesText);
           watch.hasAskedToStopWrites = true;
         }
         return undefined;

@@ -142,7 +142,7 @@ export const migrateCommand = command({
       return fromDirectory(flags);
     }
     refuse(stopped, "requires --from-data-dir; to migrate between running clusters, use --from and --to");
-    if (flags.release === true) refuse(["dry-run"], "cannot be used with --release");
+    if (flags.release === true) refuse(["dry-run", "freeze-source"], "cannot be used with --release");
     else if (flags.from === undefined && flags.to === undefined)
       throw new BadUsage("specify --from, --to, --from-data-dir or --to-etcd; see --help");
     if (flags.to === undefined || (flags.from === undefined && flags.release !== true)) {

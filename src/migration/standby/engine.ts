@@ -18,7 +18,7 @@ import { applyWrites, confirmRegularly, limitBacklog } from "./follow";
 import { ownKeys, ownLeases, type StandbyHost, type StandbyView } from "./host";
 import { SourceMonitor } from "./monitor";
 import { Diverged, type Downloads, inspect, runTogether, type Session } from "./session";
-import { frozenSourceText, StandbySource } from "./source";
+import { frozenSourceText, OtherCluster, StandbySource } from "./source";
 import { adviceOnDenial } from "./source-access";
 
 export interface EngineOptions {
@@ -76,7 +76,14 @@ export class StandbyEngine {
       ended.abort();
       return monitoring;
     });
-    await host.save({ divergence: message, divergedSourceRevision: this.#sourceRevision });
+    await this.#noteForeignRevision(this.#sourceRevision);
+    await host.save({ divergence: message });
+  }
+
+  /** Clients may have seen this revision of a history that the standby lacks, so a promotion has to exceed it. */
+  async #noteForeignRevision(revision: Revision): Promise<void> {
+    const { divergedSourceRevision = 0 } = (await this.host.view()).record;
+    if (revision > divergedSourceRevision) await this.host.save({ divergedSourceRevision: revision });
   }
 
   async #runSessions(backlog: Backlog): Promise<Diverged> {
@@ -98,6 +105,7 @@ export class StandbyEngine {
   }
 
   async #reportFailure(endpoint: string, error: unknown): Promise<void> {
+    if (error instanceof OtherCluster) await this.#noteForeignRevision(error.revision);
     let text = withoutEndpoint(error);
     const advice = adviceOnDenial(error);
     if (advice !== undefined) {

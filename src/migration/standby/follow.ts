@@ -47,7 +47,8 @@ export async function confirmRegularly(
     await reach(session, follower, goal);
     // If the watch has ended, the response may have come over a new connection, from another cluster.
     follower.throwIfEnded();
-    await host.confirmUntil(nowMs);
+    // The clients of a frozen source may be writing to another cluster by now.
+    if (!source.wasFrozen) await host.confirmUntil(nowMs);
     await confirmed();
     await pause(session, Math.max(0, startedAtMs + confirmationIntervalMs - source.clock.monotonicMs()));
   }

@@ -70,7 +70,13 @@ export class SourceMonitor {
         if (!isWorthWaiting) concerned?.end(error);
       }
     }
-    if (isRejected) await this.parts.access.suspendPasswords();
+    if (isRejected) await this.#noteRejection();
+  }
+
+  async #noteRejection(): Promise<void> {
+    const { host, access } = this.parts;
+    await access.suspendPasswords();
+    await host.save({ rejectedAtMs: (await host.view()).nowMs });
   }
 
   async #connectionTo(endpoint: string): Promise<StandbySource> {

@@ -1,7 +1,7 @@
 /** A standby's connection to one member of its source. It can only read, and fails when the connection breaks. */
 import { assert } from "../../base/assert";
 import { GrpcCode } from "../../base/errors";
-import { hexId } from "../../base/ids";
+import { hexId, type Revision } from "../../base/ids";
 import {
   type ClientOptions,
   type MethodName,
@@ -34,7 +34,21 @@ const usualTimeoutMs = 10_000;
 const retryMs = 500;
 
 export const frozenSourceText =
-  "the source is frozen by keelson migrate; complete that cut-over, or run keelson ctl alarm disarm on the source";
+  "the source is frozen by keelson migrate. If its clients have moved to another cluster, replace this standby with one " +
+  "of that cluster. Otherwise complete the cut-over, or run keelson ctl alarm disarm on the source";
+
+/** Another cluster responds at the endpoint. It may be the source after a recovery, which gives it a new id. */
+export class OtherCluster extends Error {
+  readonly revision: Revision;
+
+  constructor({ clusterId, revision }: ResponseHeader, expectedId: string) {
+    super(
+      `the source has the cluster ID ${hexId(clusterId)}, but this standby is a copy of ${expectedId}; the source was replaced, or --standby-of is wrong. ` +
+        "If it was replaced or recovered, run keelson snapshot save, and then replace this standby, or stop that cluster and promote it",
+    );
+    this.revision = Number(revision);
+  }
+}
 
 /** A handler for `catch` that turns a lasting refusal of a request into undefined. */
 export function unlessTransient(error: unknown): undefined {
@@ -73,11 +87,11 @@ export class StandbySource extends ClusterReader {
     const response = await (timeoutMs === undefined
       ? this.#send(name, request)
       : this.client.call(name, request, { timeoutMs, signal: this.signal }));
-    const { clusterId } = (response as { header?: ResponseHeader }).header ?? {};
-    if (!clusterId || (this.clusterId ??= hexId(clusterId)) === hexId(clusterId)) return response;
-    throw new Error(
-      `the source has the cluster ID ${hexId(clusterId)}, but this standby is a copy of ${this.clusterId}; the source was replaced, or --standby-of is wrong`,
-    );
+    const { header } = response as { header?: ResponseHeader };
+    if (!header?.clusterId) return response;
+    this.clusterId ??= hexId(header.clusterId);
+    if (this.clusterId !== hexId(header.clusterId)) throw new OtherCluster(header, this.clusterId);
+    return response;
   }
 
   async #send<Name extends MethodName>(name: Name, request: RequestOf<Name>): Promise<ResponseOf<Name>> {

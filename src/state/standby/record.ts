@@ -73,11 +73,13 @@ const findings = {
   compared: optional(Type.Object({ atMs: Type.Number(), revision: Type.Number() })),
   /** Why the standby has stopped following permanently. It names no key, because every user can read it. */
   divergence: optional(Type.String()),
-  /** A restore may have raised the source's revision, and a promotion must exceed what its clients have seen. */
+  /** The highest revision of a source that was restored or replaced. A promotion must exceed what its clients have seen. */
   divergedSourceRevision: optional(Type.Number()),
   access: optional(AccessShape),
   /** Whatever access the source had withdrawn by this time is withdrawn here. Updated with the report. */
   accessReadAtMs: optional(Type.Number()),
+  /** When the source last rejected the standby's credentials. */
+  rejectedAtMs: optional(Type.Number()),
   sourceReport: optional(SourceReportShape),
   backlogBasis: optional(BacklogBasisShape),
 };

@@ -6,7 +6,16 @@ import { untilCondition } from "../../tools/conditions";
 import { freePorts, scratchDir, type Server, startKeelson } from "../../tools/server";
 import { atOnce, put, quickEtcd, Stage, valuesOf } from "../migration/support";
 import { RecordingProxy } from "./proxy";
-import { compactAll, contentsOf, expectInSync, keelson, patienceMs, putMany, startStandby } from "./support";
+import {
+  compactAll,
+  contentsOf,
+  expectInSync,
+  keelson,
+  patienceMs,
+  putMany,
+  startStandby,
+  untilCaughtUp,
+} from "./support";
 
 const reports = (standby: Server, text: string) =>
   untilCondition(standby.url, "standby", text, {}, patienceMs);
@@ -96,6 +105,51 @@ test("a standby does not follow another cluster, and continues when the flag is 
   await standby.kill();
   await put(source, "later");
   await expectInSync(await startStandby(stage, `${wrong.url},${right.url}`, [], standby), copy, source);
+});
+
+test.concurrent(
+  "a promotion exceeds the revisions of a source that was recovered with a new ID",
+  async () => {
+    await using stage = new Stage();
+    const original = await stage.own(startKeelson());
+    await put(stage.client(original.url), "key");
+    const folder = scratchDir("recovered");
+    const [file, dataDir] = [join(folder, "saved.db"), join(folder, "data")];
+    await keelson(stage, "snapshot", "save", file, `--endpoints=${original.url}`).output();
+    const standby = await startStandby(stage, original.url);
+    await untilCaughtUp(standby);
+    await original.kill();
+    const bump = ["--bump-revision=5000000000", "--mark-compacted", "--initial-cluster-token=recovered"];
+    await keelson(stage, "snapshot", "restore", file, `--data-dir=${dataDir}`, ...bump).output();
+    const recovered = await stage.own(startKeelson({ dataDir, port: original.port }));
+    await reports(standby, "If it was replaced or recovered");
+    await recovered.kill();
+    const { revision } = (await stage.migrate("--release", "--to", standby.url).result()) as {
+      revision: number;
+    };
+    expect(revision).toBeGreaterThan(6e9);
+  },
+);
+
+test.concurrent("a standby falls behind a source whose clients have moved to another cluster", async () => {
+  await using stage = new Stage();
+  const [etcd, successor] = [await stage.own(quickEtcd()), await stage.own(startKeelson())];
+  await put(stage.client(etcd.url), "key");
+  const standby = await startStandby(stage, etcd.url);
+  await untilCaughtUp(standby);
+  const sides = ["--from", etcd.url, "--to", standby.url];
+  expect(await stage.migrate(...sides, "--freeze-source", "--release").refusal(2)).toContain(
+    "--freeze-source",
+  );
+  await stage.migrate("--from", etcd.url, "--to", successor.url, ...atOnce).result();
+  await reports(
+    standby,
+    "behind its source: the source is frozen by keelson migrate. If its clients have moved",
+  );
+  expect((await fetch(`${standby.url}/health`)).ok).toBe(false);
+  // The freeze does not keep the standby from being the target of a cut-over.
+  await stage.migrate(...sides, ...atOnce).result();
+  await put(stage.client(standby.url), "own");
 });
 
 test("the flag does not touch a cluster with data of its own", async () => {

@@ -7,7 +7,7 @@ import { untilCondition } from "../../tools/conditions";
 import { type startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
-import { bytes, enableAuth, put, quickEtcd, Stage } from "../migration/support";
+import { bytes, enableAuth, put, quickEtcd, Stage, startWriters } from "../migration/support";
 import { putLarge } from "./slow-source";
 import {
   addReader,
@@ -23,6 +23,8 @@ import {
   untilCaughtUp,
   untilWithdrawn,
 } from "./support";
+
+const isUnhealthy = async (url: string): Promise<boolean> => !(await fetch(`${url}/health`)).ok;
 
 async function standbyWithReader(stage: Stage, start: typeof startEtcd, flags: string[] = []) {
   const server = await stage.own(start());
@@ -85,6 +87,32 @@ test.each(etcdReleases)(
     expect(await outcomeOf(stage.client(standby.url, root).call("userList", {}))).toContain(
       "authentication failed",
     );
+  },
+);
+
+test.concurrent("a replaced root password stays suspended on loopback until the source is lost", async () => {
+  await using stage = new Stage();
+  const { server, source, standby } = await standbyWithReader(stage, quickEtcd);
+  const login = () =>
+    Bun.sleep(500).then(() => outcomeOf(stage.client(standby.url, root).call("userList", {})));
+  await source.call("userChangePassword", { name: "root", password: "rotated" });
+  await until("the standby is behind", () => Bun.sleep(500).then(() => isUnhealthy(standby.url)), patienceMs);
+  expect(await login()).toContain("suspended");
+  await server.kill();
+  await until("root can log in", async () => (await login()) === "accepted", patienceMs);
+});
+
+test.concurrent(
+  "a cut-over that waits for a writer does not keep the standby from withdrawing access",
+  async () => {
+    await using stage = new Stage();
+    const { server, source, standby, copy } = await standbyWithReader(stage, quickEtcd);
+    startWriters(source, "busy/");
+    const run = stage.migrate("--from", server.url, "--to", standby.url, "--user=root:secret", "--cut-over");
+    await run.says("waiting for writes");
+    await source.call("userDelete", { name: "eve" });
+    await untilWithdrawn(copy, "eve");
+    expect(run.child.exitCode).toBeNull();
   },
 );
 

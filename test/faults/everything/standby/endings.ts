@@ -61,15 +61,17 @@ export async function cutOver(scene: Scene): Promise<void> {
   await expectPromoted(scene, etcd.acknowledged, (found) => found === etcd.acknowledged);
 }
 
-/** The command has paused the standby when it waits for the writes to stop, which they never do. */
+/** The command pauses the standby once the writes have stopped, and then waits another two seconds for more. */
 export async function abandonCutOver(scene: Scene): Promise<void> {
-  const { rng, journal, standby } = scene;
+  const { rng, journal, standby, etcd } = scene;
   for (const signal of ["SIGINT", "SIGKILL"] as const) {
+    await etcd.stopWriter();
     await migrate(scene, cutOverFlags(scene), {
-      after: /waiting for writes/,
-      delayMs: rng.below(500),
+      after: /paused the standby/,
+      delayMs: rng.below(200),
       signal,
     });
+    etcd.startWriter();
     if (rng.below(2) === 0) {
       const leader = await standby.leader();
       await standby.stop([leader]);
