@@ -179,5 +179,8 @@ test("a prefix is needed if several API servers have the namespace, and a time i
   const { revision } = await api.ok<{ revision: string }>("GET", "/keys?prefix=/one/");
   for (const key of keys) await member.remove(key);
   expect(await failureOf(open({ namespace: "bank" }))).toContain("specify a time before the deletion");
-  expect((await open({ namespace: "bank", at: revision })).create).toEqual(keys.map((key) => ({ key })));
+  expect(await open({ namespace: "bank", at: revision })).toMatchObject({
+    create: keys.map((key) => ({ key })),
+    warnings: [expect.stringContaining("as they were at the chosen point")],
+  });
 });

@@ -170,3 +170,16 @@ test("the deletions just before are reported, if they may belong to the same acc
     earlier: { keys: 1, revision },
   });
 });
+
+test("under a prefix, a controlled object does not start a deletion, but is reported", async () => {
+  const store = withShop();
+  const secrets = ["a", "b", "c", "d"].map((name) => `/registry/secrets/shop/${name}`);
+  for (const [at, key] of secrets.entries())
+    store.putObject(key, { owner: at % 2 === 0 ? deployment : undefined });
+  const revision = store.state.revision + 1;
+  for (const key of secrets) store.remove(key);
+  expect(await store.find({ kind: "prefix", name: "/registry/secrets/" })).toMatchObject({
+    first: { firstKey: secrets[1] },
+    earlier: { keys: 1, revision },
+  });
+});

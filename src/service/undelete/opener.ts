@@ -37,6 +37,9 @@ export interface OpenerParts extends SearchParts {
   readonly previews: Previews;
 }
 
+const chosenPointWarning =
+  "the keys return as they were at the chosen point, without later changes, and keys that were created after it do not return";
+
 const notFound = (text: string): StoreError => new StoreError(GrpcCode.notFound, text);
 
 /** Resolves with the error if it says that something was not found. */
@@ -108,9 +111,13 @@ export class Opener {
       this.#warnings.push(
         "the history just before this deletion is not available, so it may have begun earlier",
       );
+    if (target.kind === "prefix" && timeMs === undefined)
+      this.#warnings.push(
+        "the time of this deletion is unknown, so it may include another one, or may have begun earlier; check the keys",
+      );
     if (earlier !== undefined)
       this.#warnings.push(
-        `this does not include the deletion of ${plural(earlier.keys, "more key")} just before; if that was part of ` +
+        `this does not include the deletion of ${plural(earlier.keys, "more key")} before it, back to ${instantText(earlier)}; if that was part of ` +
           `the accident, undelete with --to-revision ${earlier.revision - 1}`,
       );
     const deletion = { target, revision: first.revision - 1, timeMs, writer, isExact: true };
@@ -141,15 +148,20 @@ export class Opener {
   async #openChosen(point: NonNullable<WantedDeletion["point"]>): Promise<OpenedDeletion> {
     const { backups } = this.parts;
     const { target } = this.wanted;
-    if (usesHistory(this.wanted) && "revision" in point && point.revision >= this.#history.oldest)
+    if (usesHistory(this.wanted) && "revision" in point && point.revision >= this.#history.oldest) {
+      this.#warnings.push(chosenPointWarning);
       return this.#fromHistory({ target, revision: point.revision, isExact: true });
+    }
     const destination = await this.#destination();
     // After a recovery, the earlier points are in the ancestors of this cluster's series.
     const line = this.wanted.series === undefined ? backups.seriesLineAt(destination) : [this.wanted.series];
     let problem: StoreError | undefined;
     for (const series of line.length === 0 ? [undefined] : line) {
       const exact = await orNotFound(this.#backup({ ...point, series }));
-      if (!(exact instanceof StoreError)) return this.#fromFile(exact, { target, isExact: true });
+      if (!(exact instanceof StoreError)) {
+        this.#warnings.push(chosenPointWarning);
+        return this.#fromFile(exact, { target, isExact: true });
+      }
       problem ??= exact;
     }
     const backup = (await backups.list(destination)).backups.find(

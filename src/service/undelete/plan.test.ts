@@ -147,6 +147,52 @@ test("an object is skipped if its owner or its namespace would still be missing"
   expect(await reasonFor(deployment)).toBe("its namespace shop does not exist");
 });
 
+test("an object whose owner was deleted before it is named", async () => {
+  const [database, secret] = [inShop("example.com/databases"), inShop("secrets", "login")];
+  const store = storeWith({ [database]: {}, [secret]: { owner: database } });
+  const cautions = async () => (await store.plan({ kind: "key", name: secret }))!.cautions;
+  store.remove(secret);
+  expect(await cautions()).toEqual([]);
+  store.putObject(secret, { owner: database });
+  for (const key of [database, secret]) store.remove(key);
+  expect(await cautions()).toEqual([
+    { key: secret, text: expect.stringContaining("owner web was not found") },
+  ]);
+});
+
+test("an object that a tool has recreated is named", async () => {
+  const secret = inShop("secrets");
+  const store = afterDeletion({ [secret]: {} });
+  for (const key of [namespace, secret]) store.putObject(key, { uid: `new ${key}` });
+  expect((await store.plan(shop))!.cautions).toEqual([
+    { key: secret, text: "it was recreated with another UID, and keeps its new contents" },
+  ]);
+});
+
+test("a volume whose data Kubernetes would erase returns only after its claim", async () => {
+  const claim = inShop("persistentvolumeclaims");
+  const [volume, retained] = ["/registry/persistentvolumes/data", "/registry/persistentvolumes/retained"];
+  const boundWith = (persistentVolumeReclaimPolicy: string) => ({
+    spec: { persistentVolumeReclaimPolicy, claimRef: { namespace: "shop", name: "web", uid: claim } },
+  });
+  // Its unknown owner puts the claim into a late stage.
+  const store = storeWith({
+    [claim]: { owner: inShop("example.com/databases") },
+    [volume]: boundWith("Delete"),
+    [retained]: boundWith("Retain"),
+  });
+  store.remove("/registry/persistentvolume", "/registry/persistentvolumf");
+  const orderUnder = async (name: string) => (await store.plan({ kind: "prefix", name }))!.order;
+  expect(await orderUnder("/registry/")).toEqual([retained, claim, volume]);
+  expect(await orderUnder("/registry/persistentvolumes/")).toEqual([retained]);
+  store.putObject(claim, { uid: "new" });
+  expect((await store.plan({ kind: "key", name: volume }))!.skipped[0]!.text).toContain(
+    "delete the new claim",
+  );
+  store.putObject(claim);
+  expect(await orderUnder("/registry/persistentvolumes/")).toEqual([volume, retained]);
+});
+
 test("lost volumes and unfinished Jobs are named", async () => {
   const claim = (name: string) => inShop("persistentvolumeclaims", name);
   const store = afterDeletion({
@@ -238,15 +284,24 @@ test("a key returns with its lease, unless it is a lock that nobody would releas
 
 const kms = (keyId: string) => `k8s:enc:kms:v2:vault:\x0a\x04data\x12\x01${keyId}\x1a\x03dek`;
 const plainSecret = objectJson("/registry/secrets/bank/0");
+const secondPlainSecret = objectJson("/registry/secrets/bank/1");
 
 test.each([
   ["no other object", encrypted, [], "caution"],
-  ["the same key", encrypted, ["k8s:enc:aescbc:v1:newer:", plainSecret, encrypted], "returns"],
+  ["the same key", encrypted, ["k8s:enc:aescbc:v1:newer:", secondPlainSecret, encrypted], "returns"],
   ["only a newer key", encrypted, ["k8s:enc:aescbc:v1:newer:"], "skipped"],
   ["only unencrypted objects", encrypted, [plainSecret], "skipped"],
   ["the same KMS key", kms("A"), [kms("B"), kms("A")], "returns"],
   ["only a newer KMS key", kms("A"), [kms("B")], "skipped"],
-])("an encrypted object beside %s", async (_, value, others, expected) => {
+  ["no other object, if it is unencrypted", objectJson(inShop("secrets")), [], "returns"],
+  [
+    "an unencrypted one, like itself",
+    objectJson(inShop("secrets")),
+    [encrypted, secondPlainSecret],
+    "returns",
+  ],
+  ["only encrypted objects, if it is unencrypted", objectJson(inShop("secrets")), [encrypted], "skipped"],
+])("a Secret beside %s", async (_, value, others, expected) => {
   const secret = inShop("secrets");
   const store = afterDeletion({ [secret]: value });
   store.putObject(namespace, { uid: "new" });

@@ -4,6 +4,7 @@
  */
 import { pacer } from "../../api/pacer";
 import {
+  cautionOfExisting,
   cautionsOf,
   type Described,
   isBeingDeleted,
@@ -59,7 +60,7 @@ export async function planUndelete(
   const around = await surroundingsOf(items, present, outcomes, namedKey);
   const leases = new Map<bigint, boolean | Promise<boolean>>([[0n, true]]);
   const counts = { existing: 0, leftOut: 0, encrypted: 0 };
-  const [created, events, skipped]: [Item[], Item[], Remark[]] = [[], [], []];
+  const [created, events, skipped, replaced]: [Item[], Item[], Remark[], Remark[]] = [[], [], [], []];
   let unfinished: Described | undefined;
   for await (const item of parentsFirst(items, around)) {
     const { key, object, lease, isContext } = item;
@@ -67,6 +68,8 @@ export async function planUndelete(
     if (isContext) continue;
     if (around.now(key) !== undefined) {
       counts.existing++;
+      const text = cautionOfExisting(item, around);
+      if (text !== undefined) replaced.push({ key, text });
       continue;
     }
     const hasLease = await leases.getOrInsertComputed(lease, (id) => present.hasLease(id));
@@ -81,7 +84,8 @@ export async function planUndelete(
   const { blocker, ...writes } = await arrange([...created, ...events], around);
   unfinished ??= blocker;
   const rejection = unfinished && stillRunningText(unfinished.key);
-  return { rejection, ...writes, space: await present.space(), ...counts, skipped };
+  const cautions = [...writes.cautions, ...replaced];
+  return { rejection, ...writes, cautions, space: await present.space(), ...counts, skipped };
 }
 
 /** Sorts the keys to create into stages. `blocker` is a container that would delete one of them again. */

@@ -36,7 +36,7 @@ interface IntactVersion {
 }
 
 export interface ScanOptions {
-  /** Reports the dependents of other objects too, which the list counts, and reads fewer values. */
+  /** Reads fewer values, because the list scans the whole store. */
   readonly isForList?: boolean;
   /** Beyond this many removals, the older ones are dropped. */
   readonly removalsMax?: number;
@@ -142,12 +142,13 @@ export class RemovalScan {
     for (const revision of this.#revisions().toReversed()) {
       const removal = this.#byRevision.get(revision)!;
       if (removal.isShortLived) continue;
-      // A removal of several keys has no `object`. It is the work of a user, whatever the keys are.
-      if (this.#isForList || removal.object === undefined || isMeantBy(this.target, removal.object))
-        yield removal;
+      yield removal;
       if (this.#contents === undefined) continue;
-      for (const one of this.#contents.newestFirst())
-        if (one.revision < revision && namespaceKeysOf(one.firstKey).includes(removal.firstKey)) yield one;
+      for (const one of this.#contents.newestFirst()) {
+        const isInNamespace = namespaceKeysOf(one.firstKey).includes(removal.firstKey);
+        if (one.revision < revision && isInNamespace && isMeantBy(this.#contents.target, one.object))
+          yield one;
+      }
       return;
     }
   }

@@ -87,7 +87,7 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
       leftOut > 0 &&
         "Pods and endpoints that a controller recreates are left out, as are expired events and objects that were already being deleted.",
       encrypted > 0 &&
-        `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked.`,
+        `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked. One that had a finalizer returns as Terminating, unless you name a time before its deletion.`,
       plan.stages[stages.ofUnwatchedOwners]!.length > 0 &&
         "The undelete pauses for about a minute, until the garbage collector of Kubernetes watches the restored definition again.",
       spaceNote(plan.bytes, plan.space),

@@ -60,7 +60,8 @@ export async function surroundingsOf(
     (object === undefined ? otherKeys : objectKeys).push(key);
     if (object !== undefined) before.set(key, item);
     if (object?.uid) byUid.set(object.uid, item);
-    if (details?.volumeKey !== undefined) objectKeys.push(details.volumeKey);
+    const boundKey = details?.volumeKey ?? details?.neededClaimKey;
+    if (boundKey !== undefined) objectKeys.push(boundKey);
     if (details?.addresses !== undefined) prefixesWithServices.add(object!.prefix);
     await pace();
   }
@@ -93,7 +94,7 @@ export async function surroundingsOf(
   };
 }
 
-/** Finds the encryption keys of the live objects of each kind that has missing encrypted objects. */
+/** Finds the encryption keys of the live objects of each kind that has missing objects. */
 async function encryptionKeysNow(
   items: readonly Item[],
   present: Present,
@@ -104,7 +105,7 @@ async function encryptionKeysNow(
   const needed = new Map<string, Set<string>>();
   for (const item of items) {
     const { key, object } = item;
-    if (object?.isEncrypted === true && !exists(key))
+    if (object !== undefined && !item.isContext && !exists(key))
       needed.getOrInsert(kindFolderOf(item, { before }), new Set()).add(object.encryptionKey);
     await pace();
   }

@@ -38,6 +38,9 @@ export const isKeyOfNamespace = (key: string, name: string): boolean =>
 
 export const volumeKey = (prefix: string, name: string): string => `${prefix}persistentvolumes/${name}`;
 
+export const claimKey = (prefix: string, namespace: string, name: string): string =>
+  `${prefix}persistentvolumeclaims/${namespace}/${name}`;
+
 export const servicesFolder = (prefix: string): string => `${prefix}services/specs/`;
 
 /** Returns the API server's prefix, or undefined if the key does not end with the object's name. */

@@ -1,7 +1,7 @@
 /** The fields of Services, Jobs, claims and volumes that decide what happens when a deleted object returns. */
 import { parseJsonObject } from "../../base/text/json-object";
 import { isRecord } from "../field-diff";
-import { volumeKey } from "./key-paths";
+import { claimKey, volumeKey } from "./key-paths";
 import { readObject } from "./object";
 import { definitionType, type StoredObject } from "./stored-object";
 
@@ -17,6 +17,8 @@ export interface Details {
   readonly volumeKey?: string;
   /** Of a volume: the UID of its claim. */
   readonly claimUid?: string;
+  /** Of a volume: the key of its claim, if Kubernetes erases the volume's data once that claim is missing. */
+  readonly neededClaimKey?: string;
   /** Of a definition: the names of its versions, and of those in which Kubernetes knows objects to be stored. */
   readonly versions?: readonly string[] | undefined;
   readonly storedVersions?: readonly string[] | undefined;
@@ -55,9 +57,11 @@ const readers: Readonly<Record<string, (spec: Fields, status: Fields, prefix: st
   },
   PersistentVolumeClaim: ({ volumeName }, _status, prefix) =>
     isText(volumeName) ? { volumeKey: volumeKey(prefix, volumeName) } : {},
-  PersistentVolume({ claimRef }) {
-    const { uid } = fieldsOf(claimRef);
-    return isText(uid) ? { claimUid: uid } : {};
+  PersistentVolume({ claimRef, persistentVolumeReclaimPolicy: policy }, _status, prefix) {
+    const { uid, namespace, name } = fieldsOf(claimRef);
+    if (!isText(uid)) return {};
+    const needsClaim = (policy === "Delete" || policy === "Recycle") && isText(namespace) && isText(name);
+    return { claimUid: uid, ...(needsClaim && { neededClaimKey: claimKey(prefix, namespace, name) }) };
   },
 };
 

@@ -21,22 +21,22 @@ const shown = (text: string): string => plainLine(fromBinaryString(text));
  * store cannot show a key that no object uses, so the user can vouch for it by naming the object.
  */
 export function readabilityByKey(
-  { encryptionKey }: StoredObject,
+  { isEncrypted, encryptionKey }: StoredObject,
   keysInUse: ReadonlySet<string>,
   isNamed: boolean,
 ): Readability {
-  if (keysInUse.has(encryptionKey)) return {};
+  // Most kinds are never encrypted, so only an encrypted object suggests that this one is.
+  if (keysInUse.has(encryptionKey) || (!isEncrypted && keysInUse.size === 0)) return {};
   const key = shown(encryptionKey);
+  const [form, means] = isEncrypted
+    ? [`encrypted with ${key}`, `the encryption key ${key}`]
+    : ["unencrypted", "the encryption provider identity"];
   if (keysInUse.size > 0 && !isNamed)
     return {
-      skipReason:
-        `no other object of its kind is encrypted with ${key}; make sure that the API server has that encryption key, ` +
-        "and then undelete this object by name",
+      skipReason: `no other object of its kind is ${form}; make sure that the API server has ${means}, and then undelete this object by name`,
     };
   return {
-    caution:
-      `the API server must have the encryption key ${key}, or it cannot list any object of this kind; rewrite the ` +
-      "object with kubectl before you remove that key",
+    caution: `the API server must have ${means}, or it cannot list any object of this kind; rewrite the object with kubectl before you remove that`,
   };
 }
 

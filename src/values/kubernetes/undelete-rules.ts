@@ -105,20 +105,36 @@ function readabilityOf(item: Described, around: Surroundings): Readability {
   // A definition that is installed later may lack the object's version.
   if (definition !== undefined && !willExist(definition, around))
     return { skipReason: `its definition ${shown(definition.key)} does not exist` };
-  if (object.isEncrypted)
-    return readabilityByKey(
-      object,
-      around.encryptionKeysIn(kindFolderOf(item, around)),
-      key === around.namedKey,
-    );
-  return readabilityByVersion(object, definition && (around.now(definition.key) ?? definition).details);
+  const byKey = readabilityByKey(
+    object,
+    around.encryptionKeysIn(kindFolderOf(item, around)),
+    key === around.namedKey,
+  );
+  if (object.isEncrypted) return byKey;
+  return {
+    ...byKey,
+    ...readabilityByVersion(object, definition && (around.now(definition.key) ?? definition).details),
+  };
+}
+
+const neededClaimOf = ({ details }: Described, around: Surroundings): Described | undefined =>
+  details?.neededClaimKey === undefined ? undefined : around.before(details.neededClaimKey);
+
+/** Kubernetes takes a volume whose claim is missing, or has another UID, for released. */
+function claimProblemOf({ details }: Described, around: Surroundings): string | undefined {
+  const { neededClaimKey: key, claimUid } = details ?? {};
+  if (key === undefined) return undefined;
+  const claim = (around.outcomeOf(key) === "create" ? around.before(key) : around.now(key))?.object;
+  const danger = `Kubernetes would erase the volume, because its claim ${shown(key)}`;
+  if (claim === undefined) return `${danger} does not exist; undelete that first`;
+  if (claim.isEncrypted || claim.uid === claimUid) return undefined;
+  return `${danger} was recreated with another UID; delete the new claim, and undelete the old one from an earlier point`;
 }
 
 /** The keys whose outcome must be decided before that of `item`. */
 export function parentsOf(item: Described, around: Surroundings): Described[] {
-  return [...ownersOf(item, around), namespaceOf(item, around), definitionOf(item, around)].filter(
-    (one) => one !== undefined,
-  );
+  const others = [namespaceOf, definitionOf, neededClaimOf].map((parentOf) => parentOf(item, around));
+  return [...ownersOf(item, around), ...others].filter((one) => one !== undefined);
 }
 
 /** Whether another object has taken the key. If the new one is encrypted, that is unknown. */
@@ -159,7 +175,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
       kind: "skipped",
       reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist`,
     };
-  const { skipReason } = readabilityOf(item, around);
+  const skipReason = readabilityOf(item, around).skipReason ?? claimProblemOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
   for (const address of details?.addresses ?? []) {
     const holder = around.serviceWith(object!.prefix, address);
@@ -169,7 +185,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   return outcomeByOwners(item, around) ?? { kind: "create" };
 }
 
-/** `stageOf` returns the stage of a key that is created. No object is written before one of its owners. */
+/** `stageOf` returns the stage of a key that is created. No object is written before one of its owners, or a claim that it needs. */
 export function stageOfObject(
   item: Described,
   around: Surroundings,
@@ -182,7 +198,9 @@ export function stageOfObject(
       name === item.object!.namespace && namespaceOf(item, around)?.object?.isEncrypted === true;
     return mayBeOfNamespace ? stages.ofClusterOwners : stages.ofUnknownOwners;
   });
-  return ofOwners.reduce((a, b) => Math.max(a, b), ownStageOf(item, around));
+  const claim = neededClaimOf(item, around);
+  const ofClaim = (claim && stageOf(claim.key)) ?? 0;
+  return [...ofOwners, ofClaim].reduce((a, b) => Math.max(a, b), ownStageOf(item, around));
 }
 
 /** The earliest stage for a dependent of `owner`. `stage` is the owner's own, if it is created. */
@@ -221,9 +239,26 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
     details?.hasNodePort === true &&
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     readabilityOf(item, around).caution,
+    hasOnlyUnknownOwners(item, around) &&
+      `its owner ${shown(item.object!.owners[0]!.name)} was not found; if that is gone, undelete it, or the garbage collector deletes this object again`,
     namesOwnerInOtherVersion(item, around) &&
       "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => typeof text === "string");
+}
+
+/** Such an owner was usually deleted first. But it may also be encrypted, be in another store, or have returned since. */
+function hasOnlyUnknownOwners(item: Described, around: Surroundings): boolean {
+  const owners = ownersOf(item, around);
+  return owners.length > 0 && owners.every((owner) => owner === undefined);
+}
+
+/** Says what differs about a key that exists. A recreated namespace or definition has no contents of its own. */
+export function cautionOfExisting(item: Described, around: Surroundings): string | undefined {
+  const { object } = item;
+  if (object === undefined || object.isEncrypted || isContainer(object)) return undefined;
+  return isReplaced(item, around) && !isRecreatedByController(item, around)
+    ? "it was recreated with another UID, and keeps its new contents"
+    : undefined;
 }
 
 /** The garbage collector checks such a reference in its cache of deleted owners, whatever the order of the writes. */
