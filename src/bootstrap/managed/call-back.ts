@@ -2,7 +2,7 @@
  * Finds out whether the other members reach this one at a URL. A member cannot tell by itself, because its host name may
  * resolve only on its own machine.
  */
-import { Type } from "@sinclair/typebox";
+import { type Static, Type } from "@sinclair/typebox";
 import { HexId } from "../../member/requests/peer-json";
 import type { NodeIo } from "./io";
 import { HelloShape } from "./messages";
@@ -10,13 +10,14 @@ import { ask, type Contacts } from "./survey";
 
 const helloTimeoutMs = 2_000;
 
-/** The process that responded at the URL, if any did. */
-const CallBackShape = Type.Object({ incarnation: Type.Optional(HexId) });
+/** The process that responded at the URL, if any did. `hello` is absent up to release 0.7.0. */
+const CallBackShape = Type.Object({ incarnation: Type.Optional(HexId), hello: Type.Optional(HelloShape) });
+type CallBack = Static<typeof CallBackShape>;
 
 /** Answers a `call-back` request. */
-export function callBack(io: NodeIo, url: string): Promise<{ incarnation?: string }> {
+export function callBack(io: NodeIo, url: string): Promise<CallBack> {
   return ask(io, url, { kind: "hello" }, HelloShape, helloTimeoutMs).then(
-    ({ incarnation }) => ({ incarnation }),
+    (hello) => ({ incarnation: hello.incarnation, hello }),
     () => ({}),
   );
 }
@@ -46,9 +47,19 @@ export async function incarnationsAt(
   witnessUrls: readonly string[],
   io: NodeIo,
 ): Promise<(string | undefined)[]> {
+  return (await callBacksAt(url, witnessUrls, io, 2 * helloTimeoutMs)).map(({ incarnation }) => incarnation);
+}
+
+/** Like {@link incarnationsAt}, but with all that the witnesses have found. */
+export async function callBacksAt(
+  url: string,
+  witnessUrls: readonly string[],
+  io: NodeIo,
+  timeoutMs: number,
+): Promise<CallBack[]> {
   // Releases up to 0.6.0 reject the request, which says nothing about the URL.
   const outcomes = await Promise.allSettled(
-    witnessUrls.map((at) => ask(io, at, { kind: "call-back", url }, CallBackShape, 2 * helloTimeoutMs)),
+    witnessUrls.map((at) => ask(io, at, { kind: "call-back", url }, CallBackShape, timeoutMs)),
   );
-  return outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value.incarnation] : []));
+  return outcomes.flatMap((outcome) => (outcome.status === "fulfilled" ? [outcome.value] : []));
 }

@@ -3,10 +3,35 @@
  * Neither protects acknowledged writes: consensus does that (R18).
  */
 import type { Waiting } from "../../member/managed/protocol";
-import { incarnationsAt } from "./call-back";
+import { callBacksAt, incarnationsAt } from "./call-back";
 import type { NodeIo } from "./io";
+import type { Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
 import type { VolumeNote } from "./volume";
+
+function storedUrlOf({ member, members, founded }: VolumeNote): string | undefined {
+  return (members ?? founded?.founders)?.find(({ name }) => name === member?.name)?.peerUrls[0];
+}
+
+/**
+ * A clone often resolves the original's host name to itself. So if this process has found itself at its stored address,
+ * the result has the process that the other members find there instead.
+ */
+export async function asSeenByPeers(
+  note: VolumeNote,
+  incarnation: string,
+  survey: PeerSurvey,
+  { io, timeoutMs }: { readonly io: NodeIo; readonly timeoutMs: number },
+): Promise<PeerSurvey> {
+  const url = storedUrlOf(note);
+  if (url === undefined || survey.answers.get(url)?.incarnation !== incarnation) return survey;
+  const isWitness = ({ cluster }: Hello): boolean =>
+    cluster !== undefined && cluster.id === note.member?.clusterId;
+  const witnessUrls = [...survey.answers].filter(([, hello]) => isWitness(hello)).map(([at]) => at);
+  const found = await callBacksAt(url, witnessUrls, io, timeoutMs);
+  const other = found.find(({ hello }) => hello !== undefined && hello.incarnation !== incarnation)?.hello;
+  return other === undefined ? survey : { ...survey, answers: new Map(survey.answers).set(url, other) };
+}
 
 /**
  * The refusal for a process whose member is running or starting elsewhere, at the address that the volume has stored. The
@@ -17,12 +42,11 @@ export function copyRefusal(
   incarnation: string,
   { answers }: PeerSurvey,
 ): Waiting | undefined {
-  const { member, members, founded } = note;
-  const storedUrl = (members ?? founded?.founders)?.find(({ name }) => name === member?.name)?.peerUrls[0];
+  const storedUrl = storedUrlOf(note);
   const original = storedUrl === undefined ? undefined : answers.get(storedUrl);
   if (original === undefined || original.incarnation === incarnation) return undefined;
   // A repair changes the member's id, but not the volume's.
-  const hasSameData = original.memberId === member?.memberId || original.volumeId === note.volumeId;
+  const hasSameData = original.memberId === note.member?.memberId || original.volumeId === note.volumeId;
   const isActive = original.cluster !== undefined || original.isStarting === true;
   if (!hasSameData || !isActive) return undefined;
   const message =

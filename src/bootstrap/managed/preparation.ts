@@ -11,7 +11,7 @@ import type { LogIdentity } from "../../storage/wal/types";
 import { saysFull } from "../first-state";
 import { lostLogAdvice } from "../other-data";
 import { silenceMs, BelongingCheck, tiesOfData, tiesOfEmpty } from "./belonging";
-import { copyRefusal } from "./copies";
+import { asSeenByPeers, copyRefusal } from "./copies";
 import { ForcedRecovery } from "./forced-recovery";
 import { rivalObstacle } from "./foreign-peers";
 import { Forming } from "./forming";
@@ -259,8 +259,9 @@ export class Preparation {
     const memberId = hexId(identity.memberId);
     const found = await this.#contacts.survey(timeoutMs, memberId);
     const hellos = othersIn(found, this.#incarnation);
+    const seen = await asSeenByPeers(note, this.#incarnation, found, { io: this.#io, timeoutMs });
     const obstacle =
-      this.#refuseIfCopy(found) ??
+      this.#refuseIfCopy(seen) ??
       (await this.#belongingObstacle(found)) ??
       (this.#rivals && rivalObstacle(this.#rivals, hellos, name));
     if (obstacle !== undefined) return obstacle;

@@ -22,7 +22,7 @@ export function outdatedText(names: readonly string[]): string {
 /** An old machine answers in place of its member, so the member's current data may be intact on another machine. */
 export function elsewhereAdvice(names: readonly string[]): string {
   const them = names.length === 1 ? "it" : "them";
-  return `If the current data of ${listOf(names)} still exists, for example on another machine, start ${them} with that data`;
+  return `If the current data of ${listOf(names)} still exists, for example on another machine, stop ${them} first, and start ${them} with that data`;
 }
 
 /** The members whose start would allow an election. Outdated ones help only if all voters take part. */

@@ -39,7 +39,7 @@ export class RecordedReceipts {
   #wantedIndex: LogIndex;
   #proposedAtMs: number;
   /**
-   * The voters that were down at this leader's last record, and the applied index then. Their disks may have been copied
+   * The voters that were down or catching up at this leader's last record, and the applied index then. Their disks may have been copied
    * long ago, and the next member may be stopped as soon as they are back. So their next receipt does not wait.
    */
   #absent: { readonly ids: readonly MemberId[]; readonly index: LogIndex } | undefined;
@@ -76,14 +76,19 @@ export class RecordedReceipts {
     // A new leader may not have applied the latest record yet. A sole voter has nobody to compare its log with.
     const mayRecord = role === "leader" && state.appliedTerm === term && configuration.voters.length >= 2;
     if (!mayRecord || state.featureLevel < receiptsLevel) return;
-    const newest = [...raft.newestReceipts()];
+    const receipts = raft.newestReceipts();
+    const newest = [...receipts];
     const hasWaited = clock.monotonicMs() - this.#proposedAtMs >= intervalMs;
     if (
       !newest.some(([id, { index }]) => this.#isBack(id, index) || (hasWaited && this.#isBehind(id, index)))
     )
       return;
     this.#proposedAtMs = clock.monotonicMs();
-    const ids = configuration.voters.filter((id) => id !== self && peers.activeSinceMs(id) === undefined);
+    const isAbsent = (id: MemberId): boolean =>
+      this.#absent?.ids.includes(id) === true
+        ? !this.#isBack(id, receipts.get(id)?.index ?? 0)
+        : peers.activeSinceMs(id) === undefined;
+    const ids = configuration.voters.filter((id) => id !== self && isAbsent(id));
     this.#absent = ids.length === 0 ? undefined : { ids, index: state.appliedIndex };
     const rows = newest.map(([id, receipt]) => ({ memberId: hexId(id), ...receipt }));
     const value = state.namedRecords.changeOf(receiptsKind, receiptsName, rows, { byMember: true });

@@ -32,7 +32,7 @@ test("an outdated member is named, and the missing one is to be started before a
   ).toEqual([
     "Writes fail. m2 is outdated: its data is an old copy, so its vote does not count. That leaves 1 of 3 voting members; quorum is 2.",
     "Start m1, or fix the network; writes then resume.",
-    "If the current data of m2 still exists, for example on another machine, start it with that data.",
+    "If the current data of m2 still exists, for example on another machine, stop it first, and start it with that data.",
     "If the current data of m1 and m2 is permanently lost, restart m3 with --force-new-cluster. Writes that m3 has not received are lost. Do not force a recovery on m2.",
   ]);
 });

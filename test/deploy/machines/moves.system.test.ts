@@ -195,6 +195,25 @@ fullLevelTest(
   },
 );
 
+machineTest(
+  "a clone that resolves the host name to itself does not displace a running original",
+  4,
+  async (cluster) => {
+    await cluster.start();
+    const [original, clone] = [cluster.on("db-3"), cluster.on("db-4")];
+    await untilMembersStored(original);
+    await original.stop();
+    copy(cluster, "db-3", "db-4");
+    original.start(readmeCommand);
+    await eventually(async () => expect(await cluster.get("db-3", "/readyz")).toBe("ok\n"));
+    await rename(clone, "db-3");
+    clone.start(readmeCommand);
+    await eventually(async () => expect(clone.log()).toMatch(/was copied from|opened the state database/));
+    expect(clone.log()).toContain("the data directory was copied from db-3, which is running");
+    expect(await cluster.get("db-3", "/api/v1/kv/greeting")).toBe("hello");
+  },
+);
+
 fullLevelTest(
   "copies of all members wait beside their cluster, and continue it once it is gone",
   6,
