@@ -11,6 +11,7 @@ import {
   advisedSectionIn,
   commandOf,
   copySnapshot,
+  emptyKeelsonData,
   installScript,
   nextStepsIn,
   refusalOf,
@@ -120,6 +121,7 @@ isolatedTest(
     await killAndRepeat("prepare", nodes, { orNext: ["start"] });
     await startOnOneNodeOnly(first);
     await killAndRepeat("cancel", [first], { orNext: ["prepare"] });
+    await emptyKeelsonData(first);
     await runStep("prepare", first);
     await killAndRepeat("start", nodes, { orNext: ["copy"] });
     await workload.verify();

@@ -14,6 +14,7 @@ import {
 } from "./scene";
 import {
   copySnapshot,
+  emptyKeelsonData,
   installScript,
   nextStepsIn,
   refusalOf,
@@ -28,6 +29,10 @@ const state = "/etc/kubernetes/keelson";
 
 const createConfigMap = (node: Node, name: string) =>
   node.run(`kubectl --server https://${node.address}:6443 create configmap ${name}`);
+
+const ctlOn = (node: Node, args: string) =>
+  node.run(`cd /etc/kubernetes/pki/etcd && keelson ctl ${args} --endpoints https://127.0.0.1:12379 \\
+    --cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key`);
 
 const waitForMetrics = (node: Node) =>
   node.run("until curl --silent --fail --output /dev/null 127.0.0.1:2381/metrics; do sleep 0.5; done");
@@ -53,6 +58,7 @@ async function cancelOnOneNodeOnly(nodes: ThreeNodes): Promise<void> {
   await second.run("systemctl start kubelet");
   await waitForMetrics(second);
   await runStep("cancel", second, third);
+  await emptyKeelsonData(...nodes);
 }
 
 /** The third node never gets to its cut-over. */
@@ -65,11 +71,20 @@ async function cancelAfterCutOver(nodes: ThreeNodes): Promise<void> {
   await first.run(`mv ${state}/etcd.yaml /etc/kubernetes/manifests/ && systemctl restart kubelet`);
   await waitForMetrics(first);
   expect(await refusalOf("cancel", second)).toContain("Keelson has writes that etcd lacks");
+  // An alarm fails Keelson's /health, like every reason to go back.
+  const raiseAlarm = `curl --silent --fail --cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key \\
+    https://127.0.0.1:12379/v3/maintenance/alarm --data '{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"1"}'`;
+  await second.run(`cd /etc/kubernetes/pki/etcd && ${raiseAlarm}`);
+  expect(await refusalOf("cancel", second)).toContain("Keelson has writes that etcd lacks");
+  await ctlOn(second, "alarm disarm");
   await runStep("cut-over", first, second);
 }
 
 async function abandonRollbackBeforeLastCutOver(nodes: ThreeNodes): Promise<void> {
   const [first, second, third] = nodes;
+  await first.run("touch /var/lib/etcd/proxy");
+  expect(await refusalOf("roll-back stop", first)).toContain("Keelson uses etcd's directory");
+  await first.run("rm /var/lib/etcd/proxy");
   await runStep("roll-back stop", ...nodes);
   expect(nextStepsIn(await runStep("roll-back abandon", third, first, second))).toEqual(["cut-over"]);
   await runStep("cut-over", third);
@@ -83,9 +98,7 @@ async function restoreUntilWaiting(node: Node): Promise<void> {
 }
 
 async function saveOnEachNode(nodes: ThreeNodes): Promise<void> {
-  const ctl = (args: string) =>
-    nodes[0].run(`cd /etc/kubernetes/pki/etcd && keelson ctl ${args} --endpoints https://127.0.0.1:12379 \\
-      --cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key`);
+  const ctl = (args: string) => ctlOn(nodes[0], args);
   for (const { name } of nodes) await ctl(`put /expiring/${name} value`);
   await runStep("roll-back stop", ...nodes);
   for (const node of nodes) {
@@ -107,7 +120,13 @@ async function startAgainAfterEtcdHasServed([first, second, third]: ThreeNodes):
   await stopKubeletAndStore(first);
   expect(await refusalOf("roll-back stop", second)).toContain("etcd may have accepted writes");
   await first.run("systemctl start kubelet");
-  await runStep("roll-back restore", second, third);
+  await runStep("roll-back restore", second);
+  // The third node looks as if it had been off during the rollback.
+  await third.run(`rm ${state}/rolling-back && mv ${state}/kube-apiserver.yaml /etc/kubernetes/manifests/`);
+  expect(nextStepsIn(await statusOf(third))).toEqual(["roll-back stop"]);
+  await runStep("roll-back stop", third);
+  copySnapshot(first, third);
+  await runStep("roll-back restore", third);
 }
 
 isolatedTest(

@@ -86,6 +86,11 @@ export function advisedSectionIn(output: string): EtcdSection {
   return Bun.YAML.parse(/^ {4}etcd:\n(?: {6}.*\n)+/m.exec(output)![0]) as EtcdSection;
 }
 
+/** What the manual asks for between "cancel" and another migration. */
+export async function emptyKeelsonData(...nodes: readonly Node[]): Promise<void> {
+  for (const node of nodes) await node.run("test -e /var/lib/keelson/log && rm -r /var/lib/keelson");
+}
+
 export const rollbackSnapshot = "/var/lib/keelson-rollback.db";
 
 export function copySnapshot(from: Node, ...to: readonly Node[]): void {

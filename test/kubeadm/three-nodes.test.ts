@@ -22,6 +22,7 @@ import {
   copySnapshot,
   expectHarmlessRepetition,
   expectOutOfOrder,
+  emptyKeelsonData,
   installScript,
   nextStepsIn,
   refusalOf,
@@ -75,6 +76,7 @@ async function cancelAtTheLastMoment(cluster: Cluster): Promise<void> {
   expect(await nodes[0].run("curl --silent http://127.0.0.1:2381/readyz")).toContain("CORRUPT");
   await copy.succeeds();
   await runStep("cancel", ...nodes);
+  await emptyKeelsonData(...nodes);
   await workload.verify();
   expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
 }

@@ -23,7 +23,7 @@ Migrate:
   finish             on one node             check kubeadm's configuration
 
 Undo a step:
-  cancel             on each node            remove Keelson, before the cut-over
+  cancel             on each node            stop Keelson, before the cut-over
   undo-move-ports    on one node at a time   return Keelson to the temporary ports
   roll-back abandon  on each node            stay with Keelson, before a rollback has restored the data
 
@@ -638,14 +638,15 @@ step_cancel() {
       "If that node has run \"cut-over\", do not start etcd: continue the migration, or roll it back." \
       "Otherwise, run this step again when that node is up"
   done
-  if is_stage started && keelson_has_taken_over; then require_no_writes_after_copy; fi
+  if is_stage started && keelson_is_live "$temporary_pod" && ! etcd_accepts_writes; then require_no_writes_after_copy; fi
   mark canceling
   resume_kubelet
   if ! is_single_node && [ -e "$state/etcd-final.yaml" ]; then
     ask_etcd ctl alarm disarm
     remove_redirect
     stop_pods_even_if_starting keelson
-    find "$keelson_data" -mindepth 1 -delete
+    # A Keelson that does not respond may have writes that etcd lacks, so its data is never deleted here.
+    echo "Keelson's data remains in $keelson_data. Empty that directory before another migration."
   fi
   wait_until "etcd to be ready" \
     "If it is frozen, run \"cancel\" on a node that has run \"start\". $(log_advice etcd)" etcd_is_ready "$etcd_pod"
@@ -673,11 +674,18 @@ require_quota_for() {
     fail "the data exceeds etcd's quota: set --quota-backend-bytes well above $size in $state/etcd-original.yaml"
 }
 
+# Keelson puts this file into its data directory, to keep etcd from starting there.
+require_separate_data_directory() {
+  [ ! -e "$(etcd_flag data-dir)/proxy" ] ||
+    fail "Keelson uses etcd's directory $(etcd_flag data-dir): put another path into $state/etcd-original.yaml," \
+      "for --data-dir and its volume"
+}
+
 # A single node converts the data in place.
 require_same_data_directory() {
   stores_data_in "$1" "$(etcd_flag data-dir)" ||
-    fail "Keelson's data is no longer in $(etcd_flag data-dir): put its new path into $state/etcd-original.yaml," \
-      "for both --data-dir and the volume"
+    fail "Keelson's data is no longer in $(etcd_flag data-dir): use its new path for --data-dir, mountPath and hostPath," \
+      "in both $1 and $state/etcd-original.yaml"
 }
 
 mark_restored() {
@@ -711,6 +719,7 @@ step_roll_back_stop() {
   if is_stage restored; then undo_restore; fi
   # These checks only avoid a useless outage. The later steps do not depend on them.
   if is_single_node && is_installed etcd; then require_same_data_directory "$manifests/etcd.yaml"; fi
+  is_single_node || require_separate_data_directory
   if keelson_is_live "$(keelson_pod)"; then require_same_members; fi
   require_image "$(image_in "$state/etcd-original.yaml")"
   mark rolling-back
@@ -806,8 +815,8 @@ step_roll_back_restore() {
     if is_single_node; then convert_data_directory; else restore_snapshot; fi
   fi
   mark_restored
-  is_single_node || advice="Run this step on all nodes. Compare the sha256sum of $snapshot on them. If it differs, \
-press Ctrl-C, and start again with \"roll-back stop\" on each node that is waiting. "
+  is_single_node || advice="Run this step on all nodes. If they have restored different snapshots, or to stay \
+with Keelson, press Ctrl-C, and run \"roll-back stop\" on each node that is waiting. "
   replace_etcd_pod etcd-original.yaml
   wait_until "etcd to be ready" "$advice$(log_advice etcd)" etcd_is_ready "$etcd_pod"
   start_api_server
@@ -881,6 +890,9 @@ print_status_after_cut_over() {
   if is_single_node && ! { is_stage migrated && node_is_serving; }; then
     echo "etcd is stopped, but Keelson, the API server or the kubelet is not ready."
     next "on this node" cut-over
+  elif ! keelson_is_ready "$(keelson_pod)" && etcd_accepts_writes; then
+    echo "The other nodes have rolled back to etcd. This node needs the same $snapshot as they had."
+    next "on this node" "roll-back stop"
   elif is_stage cut-over && ! { has_redirect && node_is_serving; }; then
     echo "etcd is stopped, but this node's API server does not use Keelson yet."
     next "on this node" cut-over
@@ -941,6 +953,7 @@ print_status() {
     restored)
       echo "A rollback has given etcd the data, but is not complete."
       next "on each node that has not completed it" "roll-back restore"
+      is_single_node || echo "If etcd does not become ready, or to stay with Keelson: $0 roll-back stop"
       ;;
     replaced-by-etcd)
       echo "This node has etcd again, although $state is from a migration to Keelson."
