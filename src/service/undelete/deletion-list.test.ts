@@ -171,15 +171,20 @@ test("the deletions just before are reported, if they may belong to the same acc
   });
 });
 
-test("under a prefix, a controlled object does not start a deletion, but is reported", async () => {
+test("under a prefix, an object that has a controller counts like any other", async () => {
   const store = withShop();
   const secrets = ["a", "b", "c", "d"].map((name) => `/registry/secrets/shop/${name}`);
   for (const [at, key] of secrets.entries())
     store.putObject(key, { owner: at % 2 === 0 ? deployment : undefined });
-  const revision = store.state.revision + 1;
-  for (const key of secrets) store.remove(key);
-  expect(await store.find({ kind: "prefix", name: "/registry/secrets/" })).toMatchObject({
-    first: { firstKey: secrets[1] },
-    earlier: { keys: 1, revision },
-  });
+  store.remove(secrets[3]!);
+  store.nowMs += 60_000;
+  for (const key of secrets.slice(0, 3)) store.remove(key);
+  const target = { kind: "prefix", name: "/registry/secrets/" } as const;
+  const { order, cautions } = (await store.plan(target))!;
+  expect([order.toSorted(), cautions]).toEqual([secrets.slice(0, 3), []]);
+
+  store.putObject(secrets[0]!, { owner: deployment });
+  store.nowMs += 60_000;
+  store.remove(secrets[0]!);
+  expect((await store.plan(target))!.order).toEqual([secrets[0]]);
 });

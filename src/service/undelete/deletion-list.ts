@@ -10,7 +10,7 @@ import {
 import { containerKeysOf, folderOf, lastSegmentOf } from "../../values/kubernetes/key-paths";
 import { namespaceType } from "../../values/kubernetes/stored-object";
 import { Period, writerNameOf } from "./periods";
-import { isMeantBy, type Removal } from "./removals";
+import type { Removal } from "./removals";
 import { boundsOf, type Target, undeleteCommandOf } from "./target";
 
 export interface ListedDeletion {
@@ -178,7 +178,6 @@ async function latestStartOf(
     const overlaps = removal.lastKey >= low && (high === undefined || removal.firstKey < high);
     if (!overlaps) continue;
     if (target.kind !== "prefix") return removal.revision;
-    if (!isMeantBy(target, removal.object)) continue;
     if (period === undefined) period = new Period(removal);
     else if (!period.offer(removal)) break;
   }

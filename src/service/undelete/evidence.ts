@@ -3,7 +3,7 @@ import type { RestorePoint } from "../../backup/restore-plan";
 import { messageOf } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import { type Instant, isShortlyBefore, Period, writerNameOf } from "./periods";
-import { isMeantBy, type Removal } from "./removals";
+import type { Removal } from "./removals";
 import type { Target } from "./target";
 
 /** The last known state before a period for which there is no log. */
@@ -54,17 +54,14 @@ class Latest {
     this.period = new Period(last);
   }
 
-  /**
-   * Returns false if neither this removal nor an earlier one matters. One that `mayBeRoutine` does not start a deletion,
-   * but is reported.
-   */
-  offer(removal: Removal, series: string | undefined, mayBeRoutine: boolean): boolean {
+  /** Returns false if neither this removal nor an earlier one matters. */
+  offer(removal: Removal, series: string | undefined): boolean {
     const { period } = this;
     if (!isShortlyBefore(removal, this.#earlier ?? period.first)) return false;
     if (writerNameOf(removal) !== writerNameOf(period.first)) return true;
-    if (!mayBeRoutine) this.mayGrow &&= period.extend(removal);
+    this.mayGrow &&= period.extend(removal);
     const { revision, timeMs, keys } = removal;
-    if (period.first === removal) [this.series, this.#earlier] = [series, undefined];
+    if (this.mayGrow) this.series = series;
     else this.#earlier = { revision, timeMs, keys: keys + (this.#earlier?.keys ?? 0) };
     return true;
   }
@@ -98,11 +95,10 @@ export async function findLatest(
           return { kind: "gap", gap: one.gap };
       } else {
         const { removal, series } = one;
-        if (isPrefix && hasEndedLease(removal, now)) continue;
-        const mayBeRoutine = isRoutineUnder(target, removal);
-        if (latest === undefined && mayBeRoutine) continue;
+        // In a backup, the lease may still have been alive.
+        if (isPrefix && removal.lease !== undefined && !now.hasLease(removal.lease)) continue;
         if (latest === undefined) latest = new Latest(removal, series, isPrefix);
-        else if (!latest.offer(removal, series, mayBeRoutine)) return latest.finding(false);
+        else if (!latest.offer(removal, series)) return latest.finding(false);
         if (target.kind === "key") return latest.finding(false);
       }
     }
@@ -110,16 +106,6 @@ export async function findLatest(
     throw latest === undefined ? error : unknownStartError(latest.period, error);
   }
   return latest?.finding(latest.mayGrow) ?? { kind: "none" };
-}
-
-/** In a backup, the lease may still have been alive. */
-function hasEndedLease({ lease }: Removal, now: Survivors): boolean {
-  return lease !== undefined && !now.hasLease(lease);
-}
-
-/** A removal of several keys has no `object`. It is the work of a user, whatever the keys are. */
-function isRoutineUnder(target: Target, { object }: Removal): boolean {
-  return target.kind === "prefix" && !isMeantBy(target, object);
 }
 
 function unknownStartError({ first }: Period, cause: unknown): Error {

@@ -144,7 +144,9 @@ test("an object is skipped if its owner or its namespace would still be missing"
   const reasonFor = async (name: string) => (await store.plan({ kind: "key", name }))!.skipped[0]?.text;
   expect(await reasonFor(replicaSet)).toBe(`its owner ${deployment} does not exist`);
   store.remove(namespace);
-  expect(await reasonFor(deployment)).toBe("its namespace shop does not exist");
+  expect(await reasonFor(deployment)).toBe(
+    "its namespace shop does not exist; undelete the namespace instead",
+  );
 });
 
 test("an object whose owner was deleted before it is named", async () => {
@@ -185,11 +187,13 @@ test("a volume whose data Kubernetes would erase returns only after its claim", 
   const orderUnder = async (name: string) => (await store.plan({ kind: "prefix", name }))!.order;
   expect(await orderUnder("/registry/")).toEqual([retained, claim, volume]);
   expect(await orderUnder("/registry/persistentvolumes/")).toEqual([retained]);
-  store.putObject(claim, { uid: "new" });
-  expect((await store.plan({ kind: "key", name: volume }))!.skipped[0]!.text).toContain(
-    "delete the new claim",
-  );
+  const planOfVolume = async () => (await store.plan({ kind: "key", name: volume }))!;
+  for (const unfit of [{ uid: "new" }, { isTerminating: true }]) {
+    store.putObject(claim, unfit);
+    expect((await planOfVolume()).skipped[0]!.text).toContain("is being deleted or has been replaced");
+  }
   store.putObject(claim);
+  expect((await planOfVolume()).cautions[0]!.text).toContain("may already have erased the data");
   expect(await orderUnder("/registry/persistentvolumes/")).toEqual([volume, retained]);
 });
 
@@ -206,7 +210,10 @@ test("lost volumes and unfinished Jobs are named", async () => {
   store.putObject("/registry/persistentvolumes/taken", { spec: { claimRef: { uid: "other" } } });
   expect((await store.plan(shop))!.cautions).toEqual([
     { key: inShop("jobs", "running"), text: "the Job had not finished, and will run again" },
-    { key: claim("lost"), text: "its volume lost no longer exists, and its data does not return" },
+    {
+      key: claim("lost"),
+      text: "its volume lost no longer exists, and its data is lost unless the storage was retained",
+    },
     { key: claim("taken"), text: "its volume taken is now bound to another claim" },
   ]);
 });

@@ -5,7 +5,7 @@ import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { parseRecord, recordValue } from "../../state/mvcc/record";
 import { type Slice, spend, type Steps } from "../../state/slices";
 import type { StateMachine } from "../../state/state-machine";
-import { hasController, isTransient } from "../../values/kubernetes/deletion-rules";
+import { isTransient } from "../../values/kubernetes/deletion-rules";
 import { namespaceKeysOf, prefixOfDefinition, prefixOfNamespace } from "../../values/kubernetes/key-paths";
 import { namespaceType, type StoredObject, storedObjectOf } from "../../values/kubernetes/stored-object";
 import { boundsOf, mayBeOwnKey, type Target } from "./target";
@@ -79,13 +79,10 @@ export function readVersion(
   return { create, lease, object: storedObjectOf(key, recordValue(record)), bytes: record.length };
 }
 
-/**
- * Whether the deletion of this version can be what a user means by `target`. Under a prefix, the routine work of
- * controllers is not.
- */
+/** Whether the deletion of this version can be what a user means by `target`. */
 export function isMeantBy({ kind }: Target, object: StoredObject | undefined): boolean {
   if (kind === "namespace") return object?.type === namespaceType;
-  return kind === "key" || object === undefined || !(isTransient(object) || hasController(object));
+  return kind === "key" || object === undefined || !isTransient(object);
 }
 
 /** Locks and elections name their keys after the lease. */
@@ -144,11 +141,8 @@ export class RemovalScan {
       if (removal.isShortLived) continue;
       yield removal;
       if (this.#contents === undefined) continue;
-      for (const one of this.#contents.newestFirst()) {
-        const isInNamespace = namespaceKeysOf(one.firstKey).includes(removal.firstKey);
-        if (one.revision < revision && isInNamespace && isMeantBy(this.#contents.target, one.object))
-          yield one;
-      }
+      for (const one of this.#contents.newestFirst())
+        if (one.revision < revision && namespaceKeysOf(one.firstKey).includes(removal.firstKey)) yield one;
       return;
     }
   }

@@ -120,15 +120,16 @@ function readabilityOf(item: Described, around: Surroundings): Readability {
 const neededClaimOf = ({ details }: Described, around: Surroundings): Described | undefined =>
   details?.neededClaimKey === undefined ? undefined : around.before(details.neededClaimKey);
 
-/** Kubernetes takes a volume whose claim is missing, or has another UID, for released. */
+/** Such a volume may return only if its own claim is there to stay. Otherwise Kubernetes takes it for released. */
 function claimProblemOf({ details }: Described, around: Surroundings): string | undefined {
   const { neededClaimKey: key, claimUid } = details ?? {};
   if (key === undefined) return undefined;
   const claim = (around.outcomeOf(key) === "create" ? around.before(key) : around.now(key))?.object;
   const danger = `Kubernetes would erase the volume, because its claim ${shown(key)}`;
   if (claim === undefined) return `${danger} does not exist; undelete that first`;
-  if (claim.isEncrypted || claim.uid === claimUid) return undefined;
-  return `${danger} was recreated with another UID; delete the new claim, and undelete the old one from an earlier point`;
+  const isOwnClaim = claim.isEncrypted || claim.uid === claimUid;
+  if (isOwnClaim && !claim.isTerminating) return undefined;
+  return `${danger} is being deleted or has been replaced; once that one is gone, undelete the original claim from a point before its deletion`;
 }
 
 /** The keys whose outcome must be decided before that of `item`. */
@@ -173,7 +174,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   if (namespace !== undefined && !willExist(namespace, around))
     return {
       kind: "skipped",
-      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist`,
+      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete the namespace instead`,
     };
   const skipReason = readabilityOf(item, around).skipReason ?? claimProblemOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
@@ -236,6 +237,8 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
   return [
     details?.isActive === true && "the Job had not finished, and will run again",
     details?.volumeKey !== undefined && volumeCaution(item, details.volumeKey, around),
+    details?.neededClaimKey !== undefined &&
+      "only the object returns; by its reclaim policy, Kubernetes may already have erased the data",
     details?.hasNodePort === true &&
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     readabilityOf(item, around).caution,
@@ -273,7 +276,7 @@ function volumeCaution(claim: Described, key: string, around: Surroundings): str
   const volume = around.now(key);
   const name = `its volume ${shown(lastSegmentOf(key))}`;
   if (volume === undefined && around.outcomeOf(key) !== "create")
-    return `${name} no longer exists, and its data does not return`;
+    return `${name} no longer exists, and its data is lost unless the storage was retained`;
   if (volume?.object?.isTerminating === true) return `${name} is being deleted`;
   const claimUid = volume?.details?.claimUid;
   return claimUid !== undefined && claimUid !== claim.object!.uid && `${name} is now bound to another claim`;
