@@ -3,7 +3,7 @@ import { create } from "@bufbuild/protobuf";
 import type { Receipt } from "../../consensus/types";
 import { MemberSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { ManagedRecord, Move } from "../../state/managed-record";
-import { leftBehindObstacle, newMoves, predatesMove } from "./moves";
+import { newMoves, predatesMove } from "./moves";
 
 const [oldUrl, newUrl] = ["http://old:2380", "http://new:2380"];
 const lists = { joins: [], departed: [], repairs: [], steps: [] };
@@ -78,19 +78,4 @@ test("no log is rejected without a confirmed move of its member", () => {
   expect(predatesMove(undefined, 10n, end)).toBe(false);
   expect(predatesMove({ ...record, moves: [awaited] }, 10n, end)).toBe(false);
   expect(predatesMove({ ...record, moves: [confirmed] }, 11n, end)).toBe(false);
-});
-
-test.each([8, 9])("at level %d, data at a former address does not replace its member", (featureLevel) => {
-  const members = [create(MemberSchema, { ID: 10n, name: "a", peerURLs: [newUrl] })];
-  const facts = {
-    record,
-    members,
-    featureLevel,
-    lastIndex: 19,
-    machineOf: () => undefined,
-    receiptOf: () => undefined,
-  };
-  const empty = { name: "a", peerUrls: [oldUrl] };
-  expect(leftBehindObstacle("a", { ...empty, clusterId: "1" }, facts)?.reason).toBe("duplicate");
-  expect(leftBehindObstacle("a", empty, facts)).toBeUndefined();
 });

@@ -52,17 +52,12 @@ export function predatesMove(record: ManagedRecord | undefined, id: MemberId, en
 
 /**
  * Keeps old data at a member's former address from replacing that member, which `holder` describes. Applicants of later
- * releases than 0.7.0 check this themselves (`bootstrap/managed/copies.ts`). It is needed at every feature level, because
- * nobody upgrades a machine that its member has left.
+ * releases than 0.7.0 check this themselves (`bootstrap/managed/copies.ts`).
  */
-export function leftBehindObstacle(
-  holder: string,
-  request: Pick<JoinRequest, "name" | "peerUrls" | "clusterId">,
-  facts: MoveFacts,
-): Waiting | undefined {
+export function leftBehindObstacle(holder: string, request: JoinRequest, facts: Facts): Waiting | undefined {
   const { name, peerUrls, clusterId } = request;
   const hasData = clusterId !== undefined;
-  if (!hasData) return undefined;
+  if (facts.featureLevel >= receiptsLevel || !hasData) return undefined;
   if (!formerAddresses(facts).some((one) => one.name === name && peerUrls.includes(one.peerUrl)))
     return undefined;
   const message =

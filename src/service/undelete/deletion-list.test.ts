@@ -186,5 +186,5 @@ test("under a prefix, an object that has a controller counts like any other", as
   store.putObject(secrets[0]!, { owner: deployment });
   store.nowMs += 60_000;
   store.remove(secrets[0]!);
-  expect((await store.plan(target))!.order).toEqual([secrets[0]]);
+  expect((await store.plan(target))!.order).toEqual(secrets.slice(0, 1));
 });
