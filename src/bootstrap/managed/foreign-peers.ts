@@ -134,8 +134,16 @@ export class ForeignPeers {
   condition(): Condition {
     if (this.#checkedAtMs === undefined)
       return notChecked(conditionName, "The peers have not been checked yet.");
-    if (this.#foreign.length > 0)
-      return failed(conditionName, `The ${finding([...this.#namesByLabel().keys()])}.`, `${remedy}.`);
+    if (this.#foreign.length > 0) {
+      const labels = [...this.#namesByLabel()];
+      // Once emptied, such a machine would replace the member at its next outage.
+      const namesakes = labels.filter(([label, name]) => label !== name);
+      const first = namesakes.map(
+        ([label, name]) => `If ${label} is a copy of ${name}, or a machine that it has left, only stop it. `,
+      );
+      const found = `The ${finding(labels.map(([label]) => label))}.`;
+      return failed(conditionName, found, `${first.join("")}${remedy}.`);
+    }
     const ageMs = this.clock.monotonicMs() - this.#checkedAtMs;
     if (ageMs > overdueMs) return overdue(conditionName, "The peers have not been checked recently.", ageMs);
     return this.#isComplete

@@ -1,5 +1,6 @@
 /** How a volume without usable data asks a running cluster to admit it. `joining-rules.ts` has the decisions. */
 import { messageOf } from "../../base/errors";
+import { newestLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
 import { printable } from "../../member/managed/admission";
 import { idOf } from "../../member/managed/facts";
@@ -128,6 +129,7 @@ export class Joining {
       peerUrls: [...options.peerUrls],
       memberId,
       reason: printable(reason),
+      newestLevel,
       ...(volume.hasDatabase() && {
         space: freeSpace(dataDirectory, io.disk.freeBytes(dataDirectory), walDirectory),
       }),

@@ -1,4 +1,5 @@
 /** Decides whether a member may begin to join: in place of its old id (a repair), or in a free place. */
+import { standbyLevel } from "../../base/feature-level";
 import { formatDurationMs } from "../../base/text/duration";
 import { shortened } from "../../base/text/format";
 import { shellQuoted } from "../../base/text/shell-words";
@@ -71,8 +72,7 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
     return { kind: "replaces", ...(old && { id: hexId(old.ID), peerUrl: old.peerURLs[0]! }) };
   const place = placesOf(facts).find((one) => one.name === name || (old !== undefined && one.member === old));
   const waiting =
-    divergedAgain(request) ??
-    (old && holderObstacle(old, request, facts)) ??
+    applicantObstacle(request, old, facts) ??
     (place === undefined ? growthObstacle(name, facts) : repairObstacle(place.name, facts));
   if (waiting !== undefined) return { kind: "wait", waiting };
 
@@ -102,6 +102,27 @@ export function decideAdmission(request: JoinRequest, facts: AdmissionFacts): Ad
 /** The steps of a repair show the new name, also for the removal of the old id. */
 function repairReason({ name, reason }: JoinRequest, oldName: string): string {
   return printable(oldName === "" || oldName === name ? reason : `${reason} (previously named ${oldName})`);
+}
+
+/** Why this process cannot join, even if there is a place. `old` is the member that it would replace. */
+function applicantObstacle(
+  request: JoinRequest,
+  old: MemberRecord | undefined,
+  facts: Facts,
+): Waiting | undefined {
+  return (
+    releaseObstacle(request, facts) ?? divergedAgain(request) ?? (old && holderObstacle(old, request, facts))
+  );
+}
+
+/** An older release could never connect, so it must not displace a member. Nobody upgrades a machine that its member has left. */
+function releaseObstacle(request: JoinRequest, { featureLevel }: Facts): Waiting | undefined {
+  const { name, peerUrls, newestLevel = standbyLevel } = request;
+  if (newestLevel >= featureLevel) return undefined;
+  const message =
+    `the process of ${name} at ${peerUrls[0]} needs a release that supports feature level ${featureLevel}; ` +
+    `upgrade it, or stop it if ${name} has left that machine`;
+  return { reason: "unreachable", message };
 }
 
 /** The member diverged again after a repair, and each further repair would leave another copy of the data on the disk. */

@@ -202,7 +202,7 @@ function advanceLearner(join: Join, facts: Facts): Action {
       ...joinStep(facts.record, join, { isSuspended: true }, "join-suspended", reason),
     };
   }
-  // A member of an older release is admitted, and then rejected in the handshake.
+  // Releases up to 0.7.0 do not state their level, so one of them may be admitted, and then rejected in the handshake.
   const release = `a release that supports feature level ${facts.featureLevel}`;
   const progress = facts.isConnected(id) ? "is catching up" : `is not connected; it must run ${release}`;
   const state = problem === undefined ? progress : `cannot be promoted yet: ${problem}`;

@@ -110,6 +110,8 @@ export const JoinRequestShape = Type.Object({
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   space: Type.Optional(FreeSpaceShape),
+  /** The newest feature level of the applicant's release. Absent up to release 0.7.0. */
+  newestLevel: Type.Optional(Type.Integer()),
   /** Present if the member was fenced. `retains` is the set-aside directory of an earlier divergence, if it still exists. */
   diverged: Type.Optional(
     Type.Object({ retains: Type.Optional(Type.String({ maxLength: 2 * reasonCharactersMax })) }),

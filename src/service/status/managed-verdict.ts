@@ -91,7 +91,7 @@ export function downAdvice(
   const hasMachines = deployment === "managed" || deployment === "systemd";
   const ifLost = ` If the machine is lost, run keelson managed replace ${stopped.length === 1 ? named(stopped) : "NAME"} NEW_NAME.`;
   return [
-    `${startAdvice(deployment, stopped)}. A member with lost or damaged data is repaired automatically once it is running.${hasMachines ? ifLost : ""}`,
+    `${startAdvice(deployment, stopped)}. A member with lost or damaged data is repaired automatically once it is running; if it stays unreachable, its log says why.${hasMachines ? ifLost : ""}`,
     ...(managed.isShrinking ? [] : loweredAdvice(managed, deployment, stopped)),
   ];
 }

@@ -1,6 +1,7 @@
 /** Single cases of managed mode, with all checks of the simulator. Each story must end with a complete cluster. */
 import { expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
+import { newestLevel } from "../../../src/base/feature-level";
 import { hexId } from "../../../src/base/ids";
 import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protocol";
 import { encodeJson } from "../../../src/member/requests/peer-json";
@@ -95,7 +96,7 @@ test("an unreachable member is reported but not removed, and a surplus machine d
     const [down, follower] = story.followers as [Machine, Machine];
     simulation.restart(down, false, never);
     simulation.pass(90_000);
-    const request = { name: "a", peerUrls: ["http://a:2380"], memberId: "1", reason: "" };
+    const request = { name: "a", peerUrls: ["http://a:2380"], memberId: "1", reason: "", newestLevel };
     expect(story.call(follower, ({ managed }) => managed.join(request))).toMatchObject({
       waiting: { reason: "no-place" },
     });
@@ -113,13 +114,23 @@ test("requests that are late, or come from a second machine, remove no member", 
     const oldId = hexId(machine.host.id!);
     const join = (changes: Partial<JoinRequest>): JoinAnswer | Error => {
       const request = { name: machine.name, peerUrls: [machine.url], memberId: "1", reason: "", ...changes };
-      return story.call(other, ({ managed }) => managed.join({ replaces: oldId, ...request }));
+      return story.call(other, ({ managed }) => managed.join({ replaces: oldId, newestLevel, ...request }));
     };
     expect(join({})).toMatchObject({ waiting: { reason: "duplicate" } });
     expect(join({ clusterId: "1" })).toMatchObject({ waiting: { reason: "other-cluster" } });
     expect(join({ peerUrls: [other.url] })).toMatchObject({ waiting: { reason: "duplicate" } });
     simulation.restart(machine, false, never);
     expect(join({ peerUrls: ["http://elsewhere:2380"] })).toMatchObject({ waiting: { reason: "duplicate" } });
+    const ofRelease070 = {
+      name: machine.name,
+      peerUrls: [machine.url],
+      memberId: "1",
+      reason: "",
+      replaces: oldId,
+    };
+    expect(story.call(other, ({ managed }) => managed.join(ofRelease070))).toMatchObject({
+      waiting: { message: expect.stringContaining(`a release that supports feature level ${newestLevel}`) },
+    });
     expect(story.steps).toEqual([]);
     story.wipe(machine);
     story.settles();
