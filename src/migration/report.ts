@@ -56,10 +56,7 @@ export async function reportOn(
     target: choice.summary,
     space: space(from, to, keyBytes),
     quotas: quotas ? `the target keeps its ${plural(quotas, "quota")}` : undefined,
-    source:
-      !choice.earlier?.isResumed && (await source.isFrozen())
-        ? "frozen by an earlier migration, so it lacks all writes since that cut-over"
-        : undefined,
+    source: await earlierFreeze(source, choice),
     freeze: (await source.hasWeakFreeze()) ? weakFreeze(from) : undefined,
     tls: tls(from, to),
     logins: logins(from, to),
@@ -72,6 +69,16 @@ export async function reportOn(
       ? `the target keeps its schedule and its backups${choice.resets ? ", and starts a new series" : ""}; run keelson backup now after the cut-over`
       : undefined,
   };
+}
+
+/** A resumed migration expects its own freeze. A standby does not record whether a cut-over to it has frozen the source. */
+async function earlierFreeze(
+  source: Store,
+  { earlier, isStandby }: TargetChoice,
+): Promise<string | undefined> {
+  if ((earlier?.isResumed && !isStandby) || !(await source.isFrozen())) return undefined;
+  const unless = isStandby ? ", unless that was an unfinished cut-over to this standby" : "";
+  return `frozen by an earlier migration, so it lacks all writes since that cut-over${unless}`;
 }
 
 function notCopied({ keelson, status }: Side): string {

@@ -17,11 +17,18 @@ const overlapBytesMax = 2 * 1024 ** 2;
 const checkedChangesPerRevision = 10;
 const sliceRows = 10_000;
 
-/** Starts a watch that repeats the standby's last revisions. The source must still be able to read the last one. */
-export async function openWatch({ source, host }: Session, view: StandbyView): Promise<Follower> {
+/**
+ * Starts a watch that repeats the standby's last revisions, but none up to `floor`. The source must still be able to read
+ * the last one.
+ */
+export async function openWatch(
+  { source, host }: Session,
+  view: StandbyView,
+  floor: Revision,
+): Promise<Follower> {
   const { revision } = view;
   // The watch starts above both compactions, because an older etcd omits the deletes of the compacted revision itself.
-  let oldest = Math.max(1, revision - overlapRevisions.max, view.compactedRevision, view.lastBump);
+  let oldest = Math.max(1, revision - overlapRevisions.max, view.compactedRevision, view.lastBump, floor);
   if (!(await host.fitsIn(oldest, overlapBytesMax)))
     oldest = Math.max(oldest, revision - overlapRevisions.min);
   const after = Math.min(revision, (await compactionAfter(source, oldest)) ?? oldest);

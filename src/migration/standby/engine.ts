@@ -42,6 +42,8 @@ export class StandbyEngine {
   #sourceRevision: Revision = 0;
   /** Why only a snapshot can continue, if a watch has shown that. Another watch would fail in the same way. */
   #watchFailure: string | undefined;
+  /** A watch cannot repeat the revisions up to this one. Some are missing, as after `--bump-revision` without a compaction. */
+  #repeatFloor: Revision = 0;
   /** Why the last copy failed. The status repeats this while the next one is delayed. */
   #copyFailure: string | undefined;
   #session: Session | undefined;
@@ -169,7 +171,9 @@ export class StandbyEngine {
     if (error instanceof TooFarBehind) this.#watchFailure = error.message;
     if (error instanceof FellBehind) {
       const text = "the source has compacted revisions that the standby has not received";
-      if (error.skippedAfter === target.revision) this.#watchFailure = text;
+      const { skippedAfter = Infinity } = error;
+      if (skippedAfter === target.revision) this.#watchFailure = text;
+      if (skippedAfter < target.revision) this.#repeatFloor = target.revision;
       return new Error(text, { cause: error });
     }
     return source.wasFrozen && !(error instanceof Diverged) ? new Error(frozenSourceText) : error;
@@ -205,7 +209,7 @@ export class StandbyEngine {
 
   async #follow(session: Session, view: StandbyView): Promise<void> {
     const { signal } = session.source;
-    using follower = await openWatch(session, view);
+    using follower = await openWatch(session, view, this.#repeatFloor);
     // The standby may be unable to store anything, and then the other tasks do not end with the session.
     signal.addEventListener("abort", () => follower[Symbol.dispose]());
     await runTogether(session, [

@@ -148,8 +148,27 @@ test.concurrent("a standby falls behind a source whose clients have moved to ano
   );
   expect((await fetch(`${standby.url}/health`)).ok).toBe(false);
   // The freeze does not keep the standby from being the target of a cut-over.
-  await stage.migrate(...sides, ...atOnce).result();
+  const run = stage.migrate(...sides, ...atOnce);
+  await run.says("frozen by an earlier migration");
+  await run.result();
   await put(stage.client(standby.url), "own");
+});
+
+test.concurrent("a new standby follows a source whose revision was bumped without a compaction", async () => {
+  await using stage = new Stage();
+  const original = await stage.own(startKeelson());
+  await put(stage.client(original.url), "before");
+  const folder = scratchDir("bumped");
+  const [file, dataDir] = [join(folder, "saved.db"), join(folder, "data")];
+  await keelson(stage, "snapshot", "save", file, `--endpoints=${original.url}`).output();
+  await keelson(stage, "snapshot", "restore", file, `--data-dir=${dataDir}`, "--bump-revision=50").output();
+  const bumped = await stage.own(startKeelson({ dataDir }));
+  const source = stage.client(bumped.url);
+  await put(source, "after");
+  const standby = await startStandby(stage, bumped.url);
+  await untilCaughtUp(standby);
+  await put(source, "late");
+  await expectInSync(standby, stage.client(standby.url), source);
 });
 
 test("the flag does not touch a cluster with data of its own", async () => {
