@@ -182,6 +182,7 @@ test("under a prefix, an object that has a controller counts like any other", as
   const target = { kind: "prefix", name: "/registry/secrets/" } as const;
   const { order, cautions } = (await store.plan(target))!;
   expect([order.toSorted(), cautions]).toEqual([secrets.slice(0, 3), []]);
+  expect((await store.list())[0]).toEqual(["keelson undelete --prefix /registry/secrets/shop/", 3]);
 
   store.putObject(secrets[0]!, { owner: deployment });
   store.nowMs += 60_000;

@@ -103,8 +103,6 @@ async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Re
     const { object } = removal;
     const ownerRoot = object?.owners.map(({ uid }) => rootByUid.get(uid)).find((one) => one !== undefined);
     const root = (object && containers.size > 0 ? containerOf(removal) : undefined) ?? ownerRoot ?? removal;
-    // Its controller has deleted it, or will replace it.
-    if (root === removal && object !== undefined && hasController(object)) continue;
     if (object !== undefined && !object.isEncrypted) rootByUid.set(object.uid, root);
     caused.set(root, (caused.get(root) ?? 0) + (root === removal ? 0 : removal.keys));
   }
@@ -126,6 +124,9 @@ function seriesNameOf(removal: Removal): string {
   return `${writerNameOf(removal)} ${prefix.slice(0, prefix.indexOf("/", 1) + 1)}`;
 }
 
+/** Its controller has deleted it, or will replace it. It gets no row of its own, but may be part of a larger deletion. */
+const isRoutine = ({ object }: Removal): boolean => object !== undefined && hasController(object);
+
 async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): AsyncGenerator<Group> {
   const alone = (root: Removal): Group => ({
     target:
@@ -138,7 +139,8 @@ async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): Asyn
   type Open = { readonly period: Period; readonly roots: Removal[]; causedKeys: number };
   function closed({ period, roots, causedKeys }: Open): Group[] {
     const areFewOwners = roots.length <= separateOwnersMax && roots.every((root) => caused.get(root)! > 0);
-    if (period.keys === 1 || areFewOwners) return roots.map(alone);
+    if (period.keys === 1 || areFewOwners || roots.every(isRoutine))
+      return roots.filter((root) => !isRoutine(root)).map(alone);
     const target = { kind: "prefix", name: commonPrefixOf(period) } as const;
     return [{ target, first: period.first, keys: period.keys + causedKeys }];
   }
@@ -146,7 +148,7 @@ async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): Asyn
   for (const root of [...caused.keys()].toReversed()) {
     await pace();
     if (root.object !== undefined && isContainer(root.object)) {
-      yield alone(root);
+      if (!isRoutine(root)) yield alone(root);
       continue;
     }
     const name = seriesNameOf(root);
