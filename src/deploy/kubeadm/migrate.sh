@@ -717,7 +717,7 @@ step_roll_back_stop() {
     require_stage started cut-over moving-ports migrated rolling-back restored
   fi
   if is_stage restored; then undo_restore; fi
-  # These checks only avoid a useless outage. The later steps do not depend on them.
+  # These checks come first, so that a refusal causes no outage.
   if is_single_node && is_installed etcd; then require_same_data_directory "$manifests/etcd.yaml"; fi
   is_single_node || require_separate_data_directory
   if keelson_is_live "$(keelson_pod)"; then require_same_members; fi
@@ -891,7 +891,7 @@ print_status_after_cut_over() {
     echo "etcd is stopped, but Keelson, the API server or the kubelet is not ready."
     next "on this node" cut-over
   elif ! keelson_is_ready "$(keelson_pod)" && etcd_accepts_writes; then
-    echo "The other nodes have rolled back to etcd. This node needs the same $snapshot as they had."
+    echo "The other nodes have rolled back to etcd. After the next step, this node needs the same $snapshot as they had."
     next "on this node" "roll-back stop"
   elif is_stage cut-over && ! { has_redirect && node_is_serving; }; then
     echo "etcd is stopped, but this node's API server does not use Keelson yet."
