@@ -233,7 +233,7 @@ test("the manual can be searched", async () => {
   const url = await start();
   const page = await browser.page([url], { scripts: false });
   await visit(page, `${url}/ui/help`);
-  expect(await send(page, "Search", { "Search the manual": "no (such* thing" })).toContain("No results");
+  expect(await send(page, "Search", { "Search the manual": "no (such* walrus" })).toContain("No results");
   await send(page, "Search", { "Search the manual": "corrupt disarm" });
   await follow(page, "Troubleshooting: CORRUPT alarm");
   expect(await page.locator(":target").innerText()).toBe("CORRUPT alarm");
