@@ -67,7 +67,7 @@ test("the load continues through a rolling restart, and every watcher gets every
 
 test("the soak, a cold start, a member as a service and a real API server run", async () => {
   const results = await bench("--rows soak,cold-start,busy-8,real-api-server --only keelson");
-  expect(results).toHaveLength(20);
+  expect(results).toHaveLength(22);
   expect(titlesWithout(results, "ours")).toEqual([]);
   expect(results.find(({ row }) => row.key === "failed")!.ours).toBe(0);
 });
