@@ -71,7 +71,7 @@ async function cancelAfterCutOver(nodes: ThreeNodes): Promise<void> {
   await first.run(`mv ${state}/etcd.yaml /etc/kubernetes/manifests/ && systemctl restart kubelet`);
   await waitForMetrics(first);
   expect(await refusalOf("cancel", second)).toContain("Keelson has writes that etcd lacks");
-  // An alarm fails Keelson's /health, like every reason to go back.
+  // Operators usually go back because Keelson is unhealthy. An alarm makes its /health fail.
   const raiseAlarm = `curl --silent --fail --cacert ca.crt --cert healthcheck-client.crt --key healthcheck-client.key \\
     https://127.0.0.1:12379/v3/maintenance/alarm --data '{"action":"ACTIVATE","alarm":"NOSPACE","memberID":"1"}'`;
   await second.run(`cd /etc/kubernetes/pki/etcd && ${raiseAlarm}`);
