@@ -200,7 +200,7 @@ export class LiveMigration {
       await sleep(source.clock, pollMs, source.signal);
       if (this.#nowMs() >= this.#upkeep.atMs + upkeepIntervalMs) await compare();
     }
-    // A paused standby withdraws no access, so it must not wait for clients that nobody stops.
+    // The writes may never stop, so wait before pausing the standby. While paused, it does not copy revoked permissions.
     if (!options.freezesSource && !this.#isFrozen) await this.#awaitQuietSource();
     await standby.takeOver();
     options.display.say("paused the standby");

@@ -50,7 +50,7 @@ export async function incarnationsAt(
   return (await callBacksAt(url, witnessUrls, io, 2 * helloTimeoutMs)).map(({ incarnation }) => incarnation);
 }
 
-/** Like {@link incarnationsAt}, but with all that the witnesses have found. */
+/** Like {@link incarnationsAt}, but returns each witness's whole response. */
 export async function callBacksAt(
   url: string,
   witnessUrls: readonly string[],

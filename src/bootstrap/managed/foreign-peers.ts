@@ -136,7 +136,7 @@ export class ForeignPeers {
       return notChecked(conditionName, "The peers have not been checked yet.");
     if (this.#foreign.length > 0) {
       const labels = [...this.#namesByLabel()];
-      // Once emptied, such a machine would replace the member at its next outage.
+      // The general remedy is to empty the machine. An emptied copy of a member would replace it at its next outage.
       const namesakes = labels.filter(([label, name]) => label !== name);
       const first = namesakes.map(
         ([label, name]) => `If ${label} is a copy of ${name}, or a machine that it has left, only stop it. `,

@@ -42,7 +42,7 @@ export class StandbyEngine {
   #sourceRevision: Revision = 0;
   /** Why only a snapshot can continue, if a watch has shown that. Another watch would fail in the same way. */
   #watchFailure: string | undefined;
-  /** A watch cannot repeat the revisions up to this one. Some are missing, as after `--bump-revision` without a compaction. */
+  /** Watches start after this revision, because the source's history has a gap before it, as `--bump-revision` leaves. */
   #repeatFloor: Revision = 0;
   /** Why the last copy failed. The status repeats this while the next one is delayed. */
   #copyFailure: string | undefined;

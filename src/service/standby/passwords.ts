@@ -12,7 +12,7 @@ export function isLoginSuspended(member: StatusMember, user: string, remote: str
   return !isLocalAdministrator || !isSourceLost(member);
 }
 
-/** A standby also falls behind a source that works, such as one that rejects it because root's password was replaced. */
+/** Lag alone does not show that the source is lost. It may be rejecting the standby because root's password has changed. */
 function isSourceLost(member: StatusMember): boolean {
   const { confirmed, divergence, sourceReport, rejectedAtMs = 0 } = member.state.standby.record!;
   if (divergence !== undefined) return true;

@@ -124,7 +124,7 @@ function seriesNameOf(removal: Removal): string {
   return `${writerNameOf(removal)} ${prefix.slice(0, prefix.indexOf("/", 1) + 1)}`;
 }
 
-/** Its controller has deleted it, or will replace it. It gets no row of its own, but may be part of a larger deletion. */
+/** Controllers routinely delete and replace their objects. Such a removal is listed only as part of a larger deletion. */
 const isRoutine = ({ object }: Removal): boolean => object !== undefined && hasController(object);
 
 async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): AsyncGenerator<Group> {

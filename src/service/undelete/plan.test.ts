@@ -177,7 +177,7 @@ test("a volume whose data Kubernetes would erase returns only after its claim", 
   const boundWith = (persistentVolumeReclaimPolicy: string) => ({
     spec: { persistentVolumeReclaimPolicy, claimRef: { namespace: "shop", name: "web", uid: claim } },
   });
-  // Its unknown owner puts the claim into a late stage.
+  // The claim's owner is unknown, so the claim is written late. The volume must still follow it.
   const store = storeWith({
     [claim]: { owner: inShop("example.com/databases") },
     [volume]: boundWith("Delete"),

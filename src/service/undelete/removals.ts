@@ -36,7 +36,7 @@ interface IntactVersion {
 }
 
 export interface ScanOptions {
-  /** Reads fewer values, because the list scans the whole store. */
+  /** Set for the list of deletions, which scans the whole store, and therefore reads fewer values. */
   readonly isForList?: boolean;
   /** Beyond this many removals, the older ones are dropped. */
   readonly removalsMax?: number;
@@ -79,7 +79,7 @@ export function readVersion(
   return { create, lease, object: storedObjectOf(key, recordValue(record)), bytes: record.length };
 }
 
-/** Whether the deletion of this version can be what a user means by `target`. */
+/** Whether deleting `object` counts as a deletion of `target`. Under a prefix, transient objects such as events do not. */
 export function isMeantBy({ kind }: Target, object: StoredObject | undefined): boolean {
   if (kind === "namespace") return object?.type === namespaceType;
   return kind === "key" || object === undefined || !isTransient(object);

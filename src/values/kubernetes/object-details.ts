@@ -17,7 +17,7 @@ export interface Details {
   readonly volumeKey?: string;
   /** Of a volume: the UID of its claim. */
   readonly claimUid?: string;
-  /** Of a volume: the key of its claim, if Kubernetes erases the volume's data once that claim is missing. */
+  /** Of a volume with the reclaim policy `Delete` or `Recycle`: the key of its claim, without which its data is erased. */
   readonly neededClaimKey?: string;
   /** Of a definition: the names of its versions, and of those in which Kubernetes knows objects to be stored. */
   readonly versions?: readonly string[] | undefined;

@@ -25,7 +25,7 @@ export function readabilityByKey(
   keysInUse: ReadonlySet<string>,
   isNamed: boolean,
 ): Readability {
-  // Most kinds are never encrypted, so only an encrypted object suggests that this one is.
+  // Most kinds are never encrypted. So an unencrypted object is assumed readable if no other object of its kind exists.
   if (keysInUse.has(encryptionKey) || (!isEncrypted && keysInUse.size === 0)) return {};
   const key = shown(encryptionKey);
   const [form, means] = isEncrypted

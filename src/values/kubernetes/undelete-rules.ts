@@ -120,7 +120,7 @@ function readabilityOf(item: Described, around: Surroundings): Readability {
 const neededClaimOf = ({ details }: Described, around: Surroundings): Described | undefined =>
   details?.neededClaimKey === undefined ? undefined : around.before(details.neededClaimKey);
 
-/** Such a volume may return only if its own claim is there to stay. Otherwise Kubernetes takes it for released. */
+/** Kubernetes erases a volume with the reclaim policy `Delete` once its claim is gone, so the volume needs that claim intact. */
 function claimProblemOf({ details }: Described, around: Surroundings): string | undefined {
   const { neededClaimKey: key, claimUid } = details ?? {};
   if (key === undefined) return undefined;
@@ -186,7 +186,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   return outcomeByOwners(item, around) ?? { kind: "create" };
 }
 
-/** `stageOf` returns the stage of a key that is created. No object is written before one of its owners, or a claim that it needs. */
+/** An object is written after its owners, and a volume after the claim that it needs. `stageOf` returns the stage of a key to create. */
 export function stageOfObject(
   item: Described,
   around: Surroundings,
@@ -249,13 +249,16 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
   ].filter((text) => typeof text === "string");
 }
 
-/** Such an owner was usually deleted first. But it may also be encrypted, be in another store, or have returned since. */
+/**
+ * True if the object has owners, but none was found. They were probably deleted earlier. That is only a caution, because
+ * they may also be encrypted, be in another store, or have been restored since.
+ */
 function hasOnlyUnknownOwners(item: Described, around: Surroundings): boolean {
   const owners = ownersOf(item, around);
   return owners.length > 0 && owners.every((owner) => owner === undefined);
 }
 
-/** Says what differs about a key that exists. A recreated namespace or definition has no contents of its own. */
+/** Warns that a recreated object keeps its new contents. Namespaces and definitions are exempt, because their objects still return. */
 export function cautionOfExisting(item: Described, around: Surroundings): string | undefined {
   const { object } = item;
   if (object === undefined || object.isEncrypted || isContainer(object)) return undefined;

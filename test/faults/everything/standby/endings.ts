@@ -61,7 +61,7 @@ export async function cutOver(scene: Scene): Promise<void> {
   await expectPromoted(scene, etcd.acknowledged, (found) => found === etcd.acknowledged);
 }
 
-/** The command pauses the standby once the writes have stopped, and then waits another two seconds for more. */
+/** The command pauses the standby once the writes have stopped, and then checks for two more seconds that none arrives. */
 export async function abandonCutOver(scene: Scene): Promise<void> {
   const { rng, journal, standby, etcd } = scene;
   for (const signal of ["SIGINT", "SIGKILL"] as const) {
