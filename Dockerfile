@@ -1,12 +1,9 @@
 # Two images: `docker build .` makes Keelson's own, `docker build --target etcd .` one that takes the place of etcd's.
 
-# The executable is built from the sources; Node and npm only fetch Bun and the packages, for which Debian's older Node does.
+# The executable is built from the sources; Node and npm only fetch Bun and the packages.
 # The AOT compiler cannot cross-compile, so this stage runs on the image's platform.
 # For a release, src/release/images.ts replaces the stage with the released files, at the same paths in /build/dist.
-FROM debian:bookworm-slim AS build
-RUN apt-get update \
- && apt-get install -y --no-install-recommends ca-certificates nodejs npm \
- && rm -rf /var/lib/apt/lists/*
+FROM node:26-bookworm-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json ./
 # The compiler reads type declarations, and the notices name the icons, so development dependencies are installed too.

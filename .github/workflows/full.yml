@@ -40,7 +40,7 @@ jobs:
     timeout-minutes: 90
     # The tests install Debian's packages, mount small file systems and create network namespaces.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The nodes of the part "kubeadm" mount overlays, which cannot write to the container's own overlay.
       options: --privileged --init --volume /tmp
     steps:

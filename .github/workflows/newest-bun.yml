@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 45
     # The tests install Debian's packages, and mount small file systems.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci
       - run: npm run check
       - run: npm test
@@ -34,7 +34,7 @@ jobs:
     timeout-minutes: 60
     # The tests install Debian's packages, mount small file systems and create network namespaces.
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

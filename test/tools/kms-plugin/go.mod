@@ -1,6 +1,6 @@
 module keelson/test/tools/kms-plugin
 
-go 1.26.0
+go 1.27.0
 
 require k8s.io/kms v0.34.3
 
