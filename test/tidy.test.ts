@@ -258,6 +258,12 @@ test("no test returns early", () => {
   expect(found.map(({ place }) => place)).toEqual([]);
 });
 
+/** Why: `fc.assert` returns a promise. Without `await`, the test ends before its property has been checked. */
+test("every property test awaits its result", () => {
+  const unawaited = /(?<!await )\bfc\.(?:assert|check)\(/;
+  expect(sources.filter(({ text }) => unawaited.test(text)).map(({ path }) => path)).toEqual([]);
+});
+
 /** Why: test support is neither in the npm package nor in the executable. */
 test("product code imports no tests and no test support", () => {
   const found = product.flatMap(({ path, text }) =>

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { changed } from "./configuration";
 import { decodeConfigurationChange, encodeConfigurationChange } from "./configuration-change";
 import type { Configuration, ConfigurationChange } from "./types";
@@ -17,8 +17,8 @@ const smallChange = change.chain((any) =>
   })),
 );
 
-test("a configuration change round-trips through its encoding", () => {
-  fc.assert(
+test("a configuration change round-trips through its encoding", async () => {
+  await fc.assert(
     fc.property(change, (written) => {
       expect(decodeConfigurationChange(encodeConfigurationChange(written))).toEqual(written);
     }),
@@ -36,9 +36,9 @@ test("an encoding that no known version produces is rejected", () => {
   );
 });
 
-test("valid changes affect one member, keep ids sorted and unique, and leave a voter", () => {
+test("valid changes affect one member, keep ids sorted and unique, and leave a voter", async () => {
   let legal = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(smallChange, { maxLength: 30 }), (changes) => {
       let configuration: Configuration = { voters: [1n], learners: [] };
       for (const next of changes) {

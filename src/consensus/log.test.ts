@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Inflights } from "./inflights";
 import { Log, spareTailBytes } from "./log";
 import { TermRuns } from "./term-runs";
@@ -40,8 +40,8 @@ describe("Log", () => {
     expect(firstAfterTrim(10)).toBe(9);
   });
 
-  test("matches an array model under random operations, with ordered cursors and a bounded tail", () => {
-    fc.assert(
+  test("matches an array model under random operations, with ordered cursors and a bounded tail", async () => {
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 120 }),
         fc.constantFrom(1, 100, 10_000),
@@ -166,9 +166,9 @@ describe("Log", () => {
   });
 });
 
-test("run-length encoded terms match the plain list of terms", () => {
+test("run-length encoded terms match the plain list of terms", async () => {
   const steps = fc.array(fc.nat(2), { minLength: 1, maxLength: 40 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, fc.nat(40), fc.nat(80), fc.nat(40), (increments, at, term, dropped) => {
       const runs = new TermRuns();
       const terms: number[] = [0];
@@ -191,11 +191,11 @@ test("run-length encoded terms match the plain list of terms", () => {
   );
 });
 
-test("inflight message and byte counts match a plain queue", () => {
+test("inflight message and byte counts match a plain queue", async () => {
   const steps = fc.array(fc.oneof(fc.record({ bytes: fc.nat(30) }), fc.record({ free: fc.nat(3) })), {
     maxLength: 200,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (all) => {
       const inflights = new Inflights(20, 200);
       let model: { index: number; bytes: number }[] = [];

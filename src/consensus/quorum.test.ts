@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { majorityOf } from "../base/domain/majority";
 import type { MemberId } from "../base/ids";
 import { isAlone, quorumHolds, quorumIndex, voteResult, type Voters } from "./quorum";
@@ -28,9 +28,9 @@ function naiveResult(voters: Voters, votes: ReadonlyMap<MemberId, boolean>): str
 const sets = fc.uniqueArray(fc.bigInt({ min: 1n, max: 7n }), { minLength: 1, maxLength: 7 });
 
 describe("quorum", () => {
-  test("the committed index is the highest that a majority holds", () => {
+  test("the committed index is the highest that a majority holds", async () => {
     const matches = fc.array(fc.nat(12), { minLength: 8, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(sets, matches, (voters, all) => {
         const match = new Map(all.map((index, id) => [BigInt(id), index]));
         expect(quorumIndex(voters, (id) => match.get(id)!)).toBe(naiveIndex(voters, match));
@@ -38,9 +38,9 @@ describe("quorum", () => {
     );
   });
 
-  test("a vote is decided exactly when the missing votes cannot change the result", () => {
+  test("a vote is decided exactly when the missing votes cannot change the result", async () => {
     const answers = fc.array(fc.option(fc.boolean(), { nil: undefined }), { minLength: 8, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(sets, answers, (voters, all) => {
         const votes = new Map<MemberId, boolean>();
         all.forEach((vote, id) => vote !== undefined && votes.set(BigInt(id), vote));
@@ -49,8 +49,8 @@ describe("quorum", () => {
     );
   });
 
-  test("two quorums of the same voters always share a member", () => {
-    fc.assert(
+  test("two quorums of the same voters always share a member", async () => {
+    await fc.assert(
       fc.property(sets, fc.nat(255), fc.nat(255), (voters, a, b) => {
         const holds = (bits: number) => (id: MemberId) => (bits & (1 << Number(id))) !== 0;
         fc.pre(quorumHolds(voters, holds(a)) && quorumHolds(voters, holds(b)));

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Form } from "./form";
 import { formFieldsMax } from "./form-parts";
 import { actions } from "./pages";
@@ -11,7 +11,7 @@ const part = (content: string) => `--b\r\nContent-Disposition: form-data; name="
 test("multipart forms from the runtime's encoder are read byte for byte", async () => {
   const bytes = fc.array(fc.constantFrom(0, 0x0a, 0x0d, 0x2d, 0xff)).map((all) => Uint8Array.from(all));
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.string()), bytes, async (texts, file) => {
+    fc.property(fc.array(fc.string()), bytes, async (texts, file) => {
       const data = new FormData();
       for (const text of texts) data.append("text", text);
       data.append("file", new File([file], 'a "ü"; name=b.json'));

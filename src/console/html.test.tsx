@@ -1,6 +1,6 @@
 /** @jsxImportSource #console */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Bytes } from "./components/values";
 import { Html } from "./html";
 import { Live } from "./components/live";
@@ -16,8 +16,8 @@ test("text is escaped between tags and in attributes, markup is not escaped twic
   expect(text).toBe(`<p><b title="${escaped}">${escaped}</b> &amp; 3</p>`);
 });
 
-test("no text can escape its element or attribute", () => {
-  fc.assert(
+test("no text can escape its element or attribute", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const markup = (
         <a title={text} href="/ui/">

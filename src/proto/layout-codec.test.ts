@@ -8,7 +8,7 @@ import {
   toBinary,
   toJson,
 } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type RangeResponse, RangeResponseSchema } from "./gen/etcd/rpc_pb";
 import { decodeMessage, encodeMessage, FieldCutter } from "./layout-codec";
 import { describeApi } from "./write-layouts";
@@ -39,7 +39,7 @@ function messageOf(schema: DescMessage, depth = 0): fc.Arbitrary<Message> {
   return fc.record(Object.fromEntries(members), { requiredKeys: [] }).map((fields) => create(schema, fields));
 }
 
-test("every message is encoded and decoded as by the protobuf library", () => {
+test("every message is encoded and decoded as by the protobuf library", async () => {
   const schemas = [...describeApi().messages];
   expect(schemas.length).toBeGreaterThan(50);
   for (const schema of schemas) {
@@ -48,11 +48,11 @@ test("every message is encoded and decoded as by the protobuf library", () => {
       expect(encodeMessage(schema.typeName, message)).toEqual(bytes);
       expect(toJson(schema, decodeMessage(schema.typeName, bytes))).toEqual(toJson(schema, message));
     });
-    fc.assert(agrees, { seed: 1, numRuns: 15 });
+    await fc.assert(agrees, { seed: 1, numRuns: 15 });
   }
 });
 
-test("a message yields the same keys with any chunk size", () => {
+test("a message yields the same keys with any chunk size", async () => {
   const { typeName } = RangeResponseSchema;
   const agrees = fc.property(
     messageOf(RangeResponseSchema),
@@ -69,7 +69,7 @@ test("a message yields the same keys with any chunk size", () => {
       expect(kvs).toEqual(decodeMessage<RangeResponse>(typeName, bytes).kvs);
     },
   );
-  fc.assert(agrees, { seed: 1 });
+  await fc.assert(agrees, { seed: 1 });
 });
 
 test("unknown fields are skipped, and a truncated message is rejected", () => {

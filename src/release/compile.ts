@@ -48,13 +48,6 @@ function deploymentFolders(): string[] {
 
 /** Throws if the compiler reports an error, or a warning that `compiler-warnings.ts` does not list. */
 export async function compile({ entry, outfile, compiler, target, order }: CompileOptions): Promise<void> {
-  // The pinned `bun-types` does not declare these options yet.
-  const compilerOptions = {
-    aot: compiler === "aot",
-    ...(compiler === "aot" && order === "use" && { aotOrder: Object.values(orderFiles) }),
-    ...(order === "record" && { aotRecordOrder: true }),
-    disallowCodeGenerationFromStrings: "strict",
-  };
   const result = await Bun.build({
     entrypoints: [entry, ...workerFiles()],
     target: "bun",
@@ -75,7 +68,10 @@ export async function compile({ entry, outfile, compiler, target, order }: Compi
     },
     compile: {
       outfile,
-      ...compilerOptions,
+      aot: compiler === "aot",
+      ...(compiler === "aot" && order === "use" && { aotOrder: Object.values(orderFiles) }),
+      ...(order === "record" && { aotRecordOrder: true }),
+      disallowCodeGenerationFromStrings: "strict",
       ...(target !== undefined && { target }),
       assets: deploymentFolders(),
       // No configuration files are loaded from the working directory. Otherwise anyone who can write there could change

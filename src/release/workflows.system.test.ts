@@ -49,7 +49,7 @@ const buildSteps: Step[] = workflow("executable").jobs.build.steps;
 const filesSteps: Step[] = jobs.files.steps;
 
 /** Runs the step that contains `text` with the shell of a GitHub runner, and returns its exit code. */
-function runStep(steps: Step[], text: string, cwd: string, env: Record<string, string>): number {
+function runStep(steps: Step[], text: string, cwd: string, env: Record<string, string>): number | null {
   const script = steps.find(({ run }) => run?.includes(text))!.run!;
   writeFileSync(join(cwd, "package.json"), JSON.stringify({ version, type: "module" }));
   const path = `${cwd}:${process.env["PATH"]}`;

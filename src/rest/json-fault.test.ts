@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonFault } from "../base/text/json-fault";
 
 describe("the position of a JSON syntax error", () => {
@@ -32,7 +32,7 @@ describe("the position of a JSON syntax error", () => {
     expect(jsonFault(text)).toMatchObject({ line, cause: expect.stringContaining(cause) as string });
   });
 
-  test("is reported exactly when JSON.parse fails", () => {
+  test("is reported exactly when JSON.parse fails", async () => {
     const refuses = (text: string): boolean => {
       try {
         JSON.parse(text);
@@ -51,7 +51,7 @@ describe("the position of a JSON syntax error", () => {
         const place = at % (text.length + 1);
         return text.slice(0, place) + put + text.slice(place + (at % 2));
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(fc.json(), bent), (text) => {
         expect([text, jsonFault(text) !== undefined]).toEqual([text, refuses(text)]);
       }),

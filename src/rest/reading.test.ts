@@ -1,6 +1,6 @@
 /** Tests how requests are read: paths, queries, entity tags and JSON bodies. */
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { matches, tagList } from "../api/http/etag";
 import { parseJson } from "../api/http/strict-json";
 import {
@@ -24,8 +24,8 @@ describe("request targets", () => {
     expect(rawTarget("h:1")).toBeUndefined();
   });
 
-  test("any bytes round-trip through percent-encoding, and invalid escapes are rejected", () => {
-    fc.assert(
+  test("any bytes round-trip through percent-encoding, and invalid escapes are rejected", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), fc.boolean(), (bytes, upper) => {
         const encoded = [...bytes]
           .map(
@@ -85,8 +85,8 @@ describe("entity tags", () => {
 describe("JSON bodies", () => {
   const parse = (body: string): unknown => parseJson(Buffer.from(body));
 
-  test("anything that JSON.parse accepts is accepted, except duplicate keys", () => {
-    fc.assert(
+  test("anything that JSON.parse accepts is accepted, except duplicate keys", async () => {
+    await fc.assert(
       fc.property(fc.json(), (body) => expect(parse(body)).toEqual(JSON.parse(body))),
       { numRuns: 300 },
     );

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../test/tools/level";
 import { standbyLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
@@ -112,7 +112,7 @@ test("a lease keeps its keys if its TTL arrives later, and is not removed while 
     expect([one.leases.info(5n)?.grantedTtlSeconds, one.leases.keysOf(5n)]).toEqual([30, ["a"]]);
 });
 
-test("a modified batch is rejected, or leaves a store that can be reopened", () => {
+test("a modified batch is rejected, or leaves a store that can be reopened", async () => {
   const whole = encoded({ ...first, compactedRevision: 3n, leases: [{ id: 1n, ttlSeconds: 5n }] });
   const outcomes = new Set<string>();
   const property = fc.property(fc.nat(whole.length - 1), fc.nat(255), (at, byte) => {
@@ -124,6 +124,6 @@ test("a modified batch is rejected, or leaves a store that can be reopened", () 
     expect(hashOf(state)).toEqual(hashOf(restarted(state)));
     state.database.close(true);
   });
-  fc.assert(property, { seed: 1, numRuns: byLevel({ quick: 30, ci: 300 }) });
+  await fc.assert(property, { seed: 1, numRuns: byLevel({ quick: 30, ci: 300 }) });
   expect([...outcomes]).toEqual(expect.arrayContaining(["taken", "badMove"]));
 });

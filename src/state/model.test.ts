@@ -1,7 +1,7 @@
 /** The state machine against the model in test/model, over random histories with crashes, slices and compaction. */
 import { expect, test } from "bun:test";
 import { create, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../test/tools/level";
 import { refuseCommits } from "../../test/sim/databases";
 import { KvModel, modelRecord, type ModelOpAnswer, type ModelTxn } from "../../test/model/kv-model";
@@ -413,8 +413,8 @@ class Twins {
   }
 }
 
-test("responses match the model across random histories, compactions, conversions, crashes and full disks", () => {
-  fc.assert(
+test("responses match the model across random histories, compactions, conversions, crashes and full disks", async () => {
+  await fc.assert(
     fc.property(
       fc.array(actions, { maxLength: 60, size: "max" }),
       fc.integer({ min: 1, max: 5 }),
@@ -445,6 +445,6 @@ test("responses match the model across random histories, compactions, conversion
         }
       },
     ),
-    { numRuns: runs, includeErrorInReport: true },
+    { numRuns: runs, plugins: [fc.defaultReporter({ includeErrorInReport: true })] },
   );
 });

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { forcedPerSecondMax, Sampling, strangersPerSecondMax } from "./sampling";
 import { parseTraceparent, parseTracestate } from "./trace-context";
 
@@ -53,9 +53,9 @@ test.each([
   expect(parseTracestate(header)).toBe(expected);
 });
 
-test("a damaged traceparent is ignored, or has IDs of the right form", () => {
+test("a damaged traceparent is ignored, or has IDs of the right form", async () => {
   const edit = fc.record({ at: fc.nat(55), removed: fc.nat(2), text: fc.string({ maxLength: 2 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(edit, ({ at, removed, text }) => {
       const header = marked.traceparent.slice(0, at) + text + marked.traceparent.slice(at + removed);
       const parent = parseTraceparent(header);

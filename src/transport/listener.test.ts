@@ -4,7 +4,7 @@ import { createConnection } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { slowTest } from "../../test/tools/slow-test";
 import { RangeResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { ConnectionLimit } from "./connection-limit";
@@ -263,10 +263,10 @@ describe("a port that has no handlers yet", () => {
   });
 });
 
-test("non-HTTP/2 input is detected at the first byte that differs from the preface", () => {
+test("non-HTTP/2 input is detected at the first byte that differs from the preface", async () => {
   const preface = Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
   expect(sniff(preface)).toBe("http2");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 23 }), fc.integer({ min: 0, max: 255 }), (at, byte) => {
       expect(sniff(preface.subarray(0, at))).toBe("undecided");
       const changed = Buffer.concat([preface.subarray(0, at), Buffer.from([byte])]);

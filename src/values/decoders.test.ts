@@ -1,7 +1,7 @@
 /** Views show what a value contains, report what they cannot decode, and respect their limits. */
 import { expect, test } from "bun:test";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decode, hexDump, naturalView, type ViewName, viewNames } from "./decoders";
 import { jsonLayout } from "./json-layout";
 
@@ -10,8 +10,8 @@ async function show(value: string | Uint8Array, view: ViewName): Promise<string>
   return decoded.ok ? Buffer.from(decoded.bytes).toString() : `refused: ${decoded.reason}`;
 }
 
-test("JSON is pretty-printed without changing any token", () => {
-  fc.assert(
+test("JSON is pretty-printed without changing any token", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = JSON.stringify(value);
       const laidOut = jsonLayout(text)!;
@@ -60,7 +60,7 @@ test("a small YAML document cannot expand into a large one", async () => {
 
 test("every view handles arbitrary bytes without throwing", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.uint8Array({ maxLength: 200 }), async (value) => {
+    fc.property(fc.uint8Array({ maxLength: 200 }), async (value) => {
       expect(viewNames).toContain(naturalView(value));
       for (const view of viewNames) await decode(value, view);
     }),

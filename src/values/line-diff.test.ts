@@ -1,6 +1,6 @@
 /** Diffs contain both values completely, respect their limits, and show changed line ends. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Diff, diffOf } from "./line-diff";
 
 function side(diff: Diff, other: "removed" | "added"): string {
@@ -10,13 +10,13 @@ function side(diff: Diff, other: "removed" | "added"): string {
     .join("");
 }
 
-test("both inputs can be reconstructed from a diff", () => {
+test("both inputs can be reconstructed from a diff", async () => {
   const line = fc.constantFrom("a\n", "b\n", "c\r\n", "\n", "d\n");
   const text = fc
     .tuple(fc.array(line, { maxLength: 6 }), fc.constantFrom("", "tail"))
     .map(([lines, tail]) => lines.join("") + tail);
   let compared = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (before, after) => {
       const diff = diffOf(Buffer.from(before), Buffer.from(after));
       if (before === after) {

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { piecesOf } from "../base/text/format";
 import { fieldText, plainLine, visible } from "./visible";
 
-test("large and small values are displayed consistently", () => {
+test("large and small values are displayed consistently", async () => {
   const part = fc.constantFrom(
     "a",
     "\n",
@@ -18,7 +18,7 @@ test("large and small values are displayed consistently", () => {
     "<",
     "\ufeff",
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { maxLength: 20 }), (parts) => {
       const value = Buffer.from(parts.join(""));
       expect(visible(value, 1_000)).toEqual({ pieces: piecesOf(value, true), bytes: value.length });

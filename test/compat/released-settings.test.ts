@@ -9,7 +9,7 @@ const cwd = scratchDir("settings");
 writeFileSync(join(cwd, "config.yaml"), "name: a\n");
 writeFileSync(join(cwd, "comment.secret"), "# replace this line with the cluster secret\n");
 
-function check(program: readonly string[], flags: string): { code: number; error: string } {
+function check(program: readonly string[], flags: string): { code: number | null; error: string } {
   const { exitCode, stderr } = Bun.spawnSync([...program, "--check", ...flags.split(" ")], { cwd });
   return { code: exitCode, error: stderr.toString() };
 }

@@ -10,7 +10,7 @@ import { scratchDir } from "../tools/server";
 const script = join(scratchDir("kubeadm"), "migrate.sh");
 writeFileSync(script, deploymentFiles("kubeadm").get("migrate.sh")!, { mode: 0o755 });
 
-function run(...command: string[]): { code: number; output: string } {
+function run(...command: string[]): { code: number | null; output: string } {
   const { exitCode, stdout, stderr } = Bun.spawnSync(command);
   return { code: exitCode, output: stdout.toString() + stderr.toString() };
 }

@@ -1,15 +1,15 @@
 /** The model's records against the protobuf library. */
 import { expect, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyValueSchema } from "../../src/proto/gen/etcd/kv_pb";
 import { modelRecord } from "./kv-model";
 
 const text = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes).toString("latin1"));
 const number = fc.integer({ min: 1, max: 2 ** 40 });
 
-test("a record matches the protobuf library's encoding", () => {
-  fc.assert(
+test("a record matches the protobuf library's encoding", async () => {
+  await fc.assert(
     fc.property(
       text,
       number,

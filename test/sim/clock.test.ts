@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { VirtualClock } from "./clock";
 import { setTraps } from "./traps";
 
-test("events run in order of time, equal times in order of scheduling", () => {
-  fc.assert(
+test("events run in order of time, equal times in order of scheduling", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(50)), (delays) => {
       const clock = new VirtualClock();
       const ran: [number, number][] = [];

@@ -3,7 +3,7 @@ import { afterAll, jest, mock, setDefaultTimeout, setSystemTime } from "bun:test
 import { chmodSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { killChildren } from "./children";
 import { isFullLevel, testTimeoutMs } from "./level";
 

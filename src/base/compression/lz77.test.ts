@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compress, decompress, Dictionary, dictionaryBytesMax, emptyDictionary, plainBytesMax } from "./lz77";
 
 const numRuns = Number(process.env.KEELSON_MODEL_RUNS ?? 300);
@@ -36,8 +36,8 @@ function compressed(value: Uint8Array, dictionary = emptyDictionary): Uint8Array
   return compress(value, 0, value.length, dictionary, Infinity)!.slice();
 }
 
-test("any slice of a value round-trips, and its compressed form is independent of earlier calls", () => {
-  fc.assert(
+test("any slice of a value round-trips, and its compressed form is independent of earlier calls", async () => {
+  await fc.assert(
     fc.property(related, fc.nat(40), fc.nat(40), ({ dictionary, value }, head, tail) => {
       const from = Math.min(head, value.length);
       const to = Math.max(from, value.length - tail);
@@ -49,9 +49,9 @@ test("any slice of a value round-trips, and its compressed form is independent o
   );
 });
 
-test("damaged input yields nothing or exactly the recorded length, and no bytes of other values", () => {
+test("damaged input yields nothing or exactly the recorded length, and no bytes of other values", async () => {
   const other = new Uint8Array(20_000).fill(0xfe);
-  fc.assert(
+  await fc.assert(
     fc.property(related, fc.nat(), fc.nat(253), fc.nat(3), ({ dictionary, value }, at, byte, cut) => {
       const whole = compressed(value, dictionary);
       const bytes = whole.slice(0, whole.length - cut);

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { dayMs, formatDurationMs, inGoFormat, parseDurationMs, parseSeconds } from "./duration";
 import { spanOf, written } from "./format";
 
@@ -66,11 +66,11 @@ test("only durations that Go cannot parse are rewritten", () => {
   expect(texts.map(inGoFormat)).toEqual(["168h", "5m", ...texts.slice(2)]);
 });
 
-test("a duration is the sum of its parts, also after it was rewritten in Go's format", () => {
+test("a duration is the sum of its parts, also after it was rewritten in Go's format", async () => {
   const units = { ms: 1, s: 1e3, sec: 1e3, m: 6e4, minutes: 6e4, h: 36e5, d: dayMs, weeks: 7 * dayMs };
   const space = fc.constantFrom("", " ");
   const part = fc.tuple(fc.nat(99), space, fc.constantFrom(...Object.entries(units)));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(part, { minLength: 1, maxLength: 4 }), space, (parts, separator) => {
       const text = parts.map(([count, gap, [unit]]) => `${count}${gap}${unit}`).join(separator);
       const sumMs = parts.reduce((sum, [count, , [, unitMs]]) => sum + count * unitMs, 0);
@@ -82,8 +82,8 @@ test("a duration is the sum of its parts, also after it was rewritten in Go's fo
   );
 });
 
-test("a displayed duration parses back", () => {
-  fc.assert(
+test("a displayed duration parses back", async () => {
+  await fc.assert(
     fc.property(fc.nat(2 ** 31 - 1), (ms) => {
       const text = written(spanOf(ms));
       expect(written(spanOf(parseDurationMs(text)!))).toBe(text);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bytesOf, written } from "./format";
 import { formatSize, parseSizeBytes } from "./size";
 
@@ -34,16 +34,16 @@ test.each([
   "9999999TiB",
 ])("%j is not a size", (text) => expect(parseSizeBytes(text)).toBeUndefined());
 
-test("a formatted size parses back", () => {
+test("a formatted size parses back", async () => {
   expect([500e6, 2 * 1024 ** 3, 1_001, 0].map(formatSize)).toEqual(["500MB", "2GiB", "1001B", "0B"]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.maxSafeNat(), (bytes) => parseSizeBytes(formatSize(bytes)) === bytes),
     { seed: 1 },
   );
 });
 
-test("a displayed size parses back to three significant digits", () => {
-  fc.assert(
+test("a displayed size parses back to three significant digits", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 49 }), (bytes) => {
       expect(parseSizeBytes(written(bytesOf(bytes)))! / bytes).toBeCloseTo(1, 1.9);
     }),

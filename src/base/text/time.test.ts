@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { dayMs } from "./duration";
 import { formatTime, isTimeZone, parseExpiryMs, parseInformalTimeMs, parseTimeMs } from "./time";
 
@@ -80,8 +80,8 @@ test.each(["5 min ago", "-1d", "7", ""])("%j is not an expiry", (text) => {
 const seconds = fc.integer({ min: 1e9, max: 4e9 }).map((count) => count * 1_000);
 const zones = fc.constantFrom("UTC", "Europe/Paris", "America/St_Johns", "Australia/Lord_Howe");
 
-test("a displayed time and an RFC 3339 time parse back in every zone", () => {
-  fc.assert(
+test("a displayed time and an RFC 3339 time parse back in every zone", async () => {
+  await fc.assert(
     fc.property(seconds, zones, (timeMs, zone) => {
       for (const text of [formatTime(timeMs), new Date(timeMs).toISOString()])
         expect([parseInformalTimeMs(text, nowMs, zone), parseExpiryMs(text, nowMs, zone)]).toEqual([
@@ -93,8 +93,8 @@ test("a displayed time and an RFC 3339 time parse back in every zone", () => {
   );
 });
 
-test("a time of day within the last 22 hours resolves to that occurrence", () => {
-  fc.assert(
+test("a time of day within the last 22 hours resolves to that occurrence", async () => {
+  await fc.assert(
     fc.property(seconds, fc.nat((dayMs * 22) / 24_000), zones, (timeMs, ageSeconds, timeZone) => {
       const text = new Date(timeMs).toLocaleTimeString("en-GB", { timeZone });
       expect(parseInformalTimeMs(text, timeMs + ageSeconds * 1_000, timeZone)).toBe(timeMs);
@@ -103,9 +103,9 @@ test("a time of day within the last 22 hours resolves to that occurrence", () =>
   );
 });
 
-test("any text is rejected or results in a valid date", () => {
+test("any text is rejected or results in a valid date", async () => {
   const unit = fc.constantFrom(..."0129:-+. TZdwm", "2030-01-02", "15:40", " ago", "UTC", "99999");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit, maxLength: 6 }), (text) => {
       for (const timeMs of [parseInformalTimeMs(text, nowMs), parseExpiryMs(text, nowMs)])
         if (timeMs !== undefined) expect(new Date(timeMs).getTime()).toBe(timeMs);

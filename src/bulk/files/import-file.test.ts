@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { slowTest } from "../../../test/tools/slow-test";
 import { byteField } from "../../api/http/byte-fields";
 import { formatChoices, type ReadOptions, supportedFormats } from "./formats";
@@ -15,7 +15,7 @@ const plain = (all: readonly ImportedKey[]): string[] =>
 
 test("an export round-trips in every format", async () => {
   await fc.assert(
-    fc.asyncProperty(keys, async (all) => {
+    fc.property(keys, async (all) => {
       const objects = all.map(({ key, value }) => ({
         ...byteField("key", key),
         ...byteField("value", value),
@@ -230,7 +230,7 @@ describe("every format", () => {
       fc.constantFrom(...formatChoices),
     );
     const outcomes = new Set<string>();
-    for (const [[, text], offset, character, format] of fc.sample(damage, { seed: 1, numRuns: 600 })) {
+    for (const [[, text], offset, character, format] of await fc.sample(damage, { seed: 1, numRuns: 600 })) {
       const at = offset % text.length;
       for (const file of [text.slice(0, at), text.slice(0, at) + character + text.slice(at)])
         outcomes.add(

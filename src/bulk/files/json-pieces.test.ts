@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { jsonPieces } from "./json-pieces";
 
 const piecesOf = (text: string): [string, number, string][] =>
@@ -48,8 +48,8 @@ describe("incremental JSON parsing", () => {
     ]);
   });
 
-  test("the result matches the parser's, for compact and pretty-printed input", () => {
-    fc.assert(
+  test("the result matches the parser's, for compact and pretty-printed input", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 3 })), fc.constantFrom(0, 1), (items, indent) => {
         const parsed = (text: string, kind: string) =>
           piecesOf(text).flatMap((piece) => (piece[0] === kind ? [JSON.parse(piece[2]) as unknown] : []));

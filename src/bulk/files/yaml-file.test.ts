@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../../test/tools/level";
 import { yamlEnd, yamlStart } from "./formats";
 import { FoundKeys } from "./found-keys";
@@ -12,7 +12,7 @@ const read = async (file: string | Uint8Array): Promise<string[][]> =>
     [key, value].map((bytes) => Buffer.from(bytes).toString()),
   );
 
-test("any key and value round-trip byte for byte", () => {
+test("any key and value round-trip byte for byte", async () => {
   const unit = fc.constantFrom(
     ..."a1 \t\n\n\r#:-|\"'\\é\0\u{85}\u{a0}\u{feff}",
     "a\n",
@@ -28,7 +28,7 @@ test("any key and value round-trip byte for byte", () => {
   const bytes = fc
     .oneof(fc.uint8Array(), { weight: 5, arbitrary: fc.string({ unit, maxLength: 5 }) })
     .map((one) => Buffer.from(one));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.uniqueArray(
         fc.tuple(

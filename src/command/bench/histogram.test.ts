@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { Histogram } from "./histogram";
 
-test("percentiles are within 1.6 % or one microsecond above the true value, and never below it", () => {
+test("percentiles are within 1.6 % or one microsecond above the true value, and never below it", async () => {
   const durationMs = fc.double({ min: 0.0001, max: 3_600_000, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(durationMs, { minLength: 1, maxLength: 200 }), (durations) => {
       const histogram = new Histogram();
       for (const duration of durations) histogram.record(duration);

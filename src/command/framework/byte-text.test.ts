@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../../test/tools/level";
 import { quote, unquote } from "./go-text";
 import { bytesOf, harmless, textOf } from "./byte-text";
@@ -12,7 +12,7 @@ const pieces = fc.oneof(
     .map((hex) => Buffer.from(hex, "hex")),
 );
 
-test("any bytes round-trip as text and quoted, and control characters are escaped", () => {
+test("any bytes round-trip as text and quoted, and control characters are escaped", async () => {
   const holds = fc.property(fc.array(pieces), (parts) => {
     const bytes = Buffer.concat(parts);
     expect(bytesOf(textOf(bytes))).toEqual(bytes);
@@ -21,5 +21,5 @@ test("any bytes round-trip as text and quoted, and control characters are escape
     expect(shown.isWellFormed()).toBe(true);
     expect(shown.replace(/\r?\n|\t/g, "")).not.toMatch(/\p{Cc}/u);
   });
-  fc.assert(holds, { seed: 1, numRuns: byLevel({ quick: 50, ci: 500 }) });
+  await fc.assert(holds, { seed: 1, numRuns: byLevel({ quick: 50, ci: 500 }) });
 });

@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { clipped, plainScreen, table } from "../framework/screen";
 import { safe } from "./screen";
 
-test("control characters are escaped, and no line exceeds the terminal width", () => {
+test("control characters are escaped, and no line exceeds the terminal width", async () => {
   const texts = fc.array(
     fc.oneof(fc.uint8Array({ maxLength: 60 }), fc.string({ unit: "grapheme", maxLength: 60 })),
   );
@@ -20,5 +20,5 @@ test("control characters are escaped, and no line exceeds the terminal width", (
       expect(Bun.stringWidth(columns < 20 ? clipped(line, columns) : line)).toBeLessThanOrEqual(columns);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });

@@ -8,7 +8,7 @@ import { keelsonCommand } from "../../../test/tools/server";
 const folder = mkdtempSync(join(tmpdir(), "keelson-snapshot-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function snapshot(...argv: readonly string[]): { code: number; out: string; error: string } {
+function snapshot(...argv: readonly string[]): { code: number | null; out: string; error: string } {
   const { exitCode, stdout, stderr } = Bun.spawnSync([...keelsonCommand(), "snapshot", ...argv]);
   return { code: exitCode, out: stdout.toString(), error: stderr.toString() };
 }

@@ -8,7 +8,7 @@ import { makeSnapshot } from "../snapshot/test-support";
 const folder = mkdtempSync(join(tmpdir(), "keelson-etcdutl-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-function etcdutl(...argv: readonly string[]): { code: number; out: string; error: string } {
+function etcdutl(...argv: readonly string[]): { code: number | null; out: string; error: string } {
   const [program = "", ...rest] = keelsonCommand();
   const { exitCode, stdout, stderr } = Bun.spawnSync([program, ...rest, ...argv], {
     cwd: folder,

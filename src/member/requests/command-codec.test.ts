@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
 import { decodeCommand, encodeCommand, replaceTimestamp } from "./command-codec";
 
@@ -34,8 +34,8 @@ const commands = fc
     }),
   );
 
-test("the fast put encoder matches the schema encoder byte for byte, and round-trips", () => {
-  fc.assert(
+test("the fast put encoder matches the schema encoder byte for byte, and round-trips", async () => {
+  await fc.assert(
     fc.property(commands, (command) => {
       const encoded = encodeCommand(command);
       expect(Buffer.from(encoded)).toEqual(Buffer.from(toBinary(CommandSchema, command)));
@@ -53,7 +53,7 @@ test("every other operation round-trips", () => {
   expect(decodeCommand(encodeCommand(command))).toEqual(command);
 });
 
-test("the fast put decoder accepts and rejects unusual input exactly as the schema does", () => {
+test("the fast put decoder accepts and rejects unusual input exactly as the schema does", async () => {
   const attempt = (read: () => unknown): unknown => {
     try {
       return read();
@@ -61,7 +61,7 @@ test("the fast put decoder accepts and rejects unusual input exactly as the sche
       return "refused";
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(commands, fc.nat(), fc.nat(255), fc.nat(4), (command, position, byte, cut) => {
       const bytes = Uint8Array.from(encodeCommand(command));
       bytes[position % Math.min(bytes.length, 60)] = byte;
@@ -73,9 +73,9 @@ test("the fast put decoder accepts and rejects unusual input exactly as the sche
   );
 });
 
-test("a timestamp far from the leader's time is replaced, and nothing else changes", () => {
+test("a timestamp far from the leader's time is replaced, and nothing else changes", async () => {
   const leaderMs = 1_800_000_000_000;
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (command) => {
       const encoded = encodeCommand(command);
       const behindMs = leaderMs - Number(command.proposedAtMs);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { flowOf } from "./flow";
 import { FlowQueue } from "./flow-queue";
 
@@ -92,9 +92,9 @@ test("a flow that waits in the shared child is not overtaken by its own later it
   expect(take(3)).toEqual(["1", "2", "3"]);
 });
 
-test("every item that is not removed is taken once, in the order of its flow", () => {
+test("every item that is not removed is taken once, in the order of its flow", async () => {
   const step = fc.record({ action: fc.nat(4), flow: fc.nat(7), cost: fc.integer({ min: 1, max: 50 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: "max" }), (steps) => {
       const { queue, push, take } = stage();
       const expected: string[] = [];

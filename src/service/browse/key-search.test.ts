@@ -1,5 +1,5 @@
 import { expect, spyOn, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { toBinaryString } from "../../base/bytes";
 import { automatonOf, filterOf, type SearchText, spelledWords } from "./key-search";
 
@@ -15,9 +15,9 @@ const textOf = (minLength: number) =>
     .array(fc.constantFrom("a", "A", "b", "ö", "Ö", "ſ", "s", "S", " "), { minLength, maxLength: 40 })
     .map((letters) => toBinaryString(Buffer.from(letters.join(""))));
 
-test("a long search finds the same values as its regular expressions", () => {
+test("a long search finds the same values as its regular expressions", async () => {
   const outcomes = new Set<boolean>();
-  fc.assert(
+  await fc.assert(
     fc.property(textOf(17), textOf(0), fc.nat(3), fc.boolean(), (text, other, cut, matchCase) => {
       const search = { text, inValues: true, matchCase };
       const value = `${"-".repeat(2_000)}${other}${text.slice(cut).replaceAll("a", "A")}`;
@@ -30,8 +30,8 @@ test("a long search finds the same values as its regular expressions", () => {
   expect(outcomes.size).toBe(2);
 });
 
-test("words are found in the key or the value, at the offsets of their regular expressions", () => {
-  fc.assert(
+test("words are found in the key or the value, at the offsets of their regular expressions", async () => {
+  await fc.assert(
     fc.property(
       textOf(0),
       textOf(0),

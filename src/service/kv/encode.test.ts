@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { concatBytes } from "../../base/bytes";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { Headers } from "../../member/headers";
@@ -23,8 +23,8 @@ import {
 const uint64 = fc.bigInt({ min: 1n, max: 2n ** 64n - 1n });
 const counter = fc.maxSafeNat();
 
-test("the fast header encoder matches the schema encoder byte for byte", () => {
-  fc.assert(
+test("the fast header encoder matches the schema encoder byte for byte", async () => {
+  await fc.assert(
     fc.property(uint64, uint64, counter, counter, (clusterId, memberId, revision, term) => {
       const headers = new Headers(clusterId, memberId, () => term);
       const expected = toBinary(ResponseHeaderSchema, headers.message(revision));
@@ -57,9 +57,9 @@ test("put, delete and range responses round-trip through the fast encoder", () =
   expect([range.more, range.count]).toEqual([true, 1000n]);
 });
 
-test("the fast keep-alive encoder matches the schema encoder for every id", () => {
+test("the fast keep-alive encoder matches the schema encoder for every id", async () => {
   const headers = new Headers(7n, 8n, () => 3);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), counter, (ID, ttl) => {
       const expected = toBinary(
         LeaseKeepAliveResponseSchema,

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { firstLevel, recordsLevel, strictAuthLevel, usersLevel } from "../../base/feature-level";
 import { Permission_Type as Type } from "../../proto/gen/etcd/auth_pb";
 import type { TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
@@ -234,7 +234,7 @@ test("a permission that is granted again replaces the earlier one", () => {
   expect(as("alice", put("x5"))).toBe("permissionDenied");
 });
 
-test("permitted ranges cover exactly their union", () => {
+test("permitted ranges cover exactly their union", async () => {
   const place = fc.integer({ min: 0, max: 9 });
   const range = fc.tuple(place, fc.option(place, { nil: undefined }));
   const bounds = ([low, high]: readonly [number, number | undefined]) => ({
@@ -244,7 +244,7 @@ test("permitted ranges cover exactly their union", () => {
   /** Keys are whole numbers; 10 stands for all that follow. */
   const holds = ([low, high]: readonly [number, number | undefined], key: number) =>
     key >= low && (high === undefined || key < high);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(range), range, (permitted, asked) => {
       fc.pre(asked[1] === undefined || asked[0] < asked[1]);
       const valid = permitted.filter(([low, high]) => high === undefined || low < high);

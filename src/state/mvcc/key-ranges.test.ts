@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyRanges } from "./key-ranges";
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
 
-test("a key is contained exactly when one of the added ranges contains it", () => {
+test("a key is contained exactly when one of the added ranges contains it", async () => {
   const step = fc.record({ low: key, high: key, asked: key, other: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       const ranges = new KeyRanges();
       const added: { low: string; high: string }[] = [];

@@ -1,6 +1,6 @@
 /** Compares lists of keys with a simple implementation, over random keys, delimiters, slices and revisions. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../../test/tools/level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
@@ -86,8 +86,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("delete" as const), key }) },
 );
 
-test("paginated lists match a full scan at every revision", () => {
-  fc.assert(
+test("paginated lists match a full scan at every revision", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 40 }),
       fc.record({

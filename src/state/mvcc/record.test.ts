@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { encodeInt64 } from "../../proto/wire";
 import {
@@ -19,8 +19,8 @@ const counter = fc.oneof(
 const lease = fc.oneof(fc.constant(0n), fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }));
 const bytes = fc.oneof(fc.uint8Array({ maxLength: 5 }), fc.uint8Array({ minLength: 120, maxLength: 140 }));
 
-test("records match the protobuf library's encoding, and round-trip", () => {
-  fc.assert(
+test("records match the protobuf library's encoding, and round-trip", async () => {
+  await fc.assert(
     fc.property(
       bytes,
       counter,
@@ -52,8 +52,8 @@ test("records match the protobuf library's encoding, and round-trip", () => {
   );
 });
 
-test("tombstones keep key and mod revision, and etcd's stored form only the key", () => {
-  fc.assert(
+test("tombstones keep key and mod revision, and etcd's stored form only the key", async () => {
+  await fc.assert(
     fc.property(bytes, counter, (key, mod) => {
       if (key.length === 0) return;
       const record = encodeTombstone(key, mod);

@@ -1,6 +1,6 @@
 /** Compares scans with a list of all writes, in a store of many leaves and with writes between the steps. */
 import { expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { openStateDatabase } from "../../storage/sqlite";
 import { StateMachine } from "../state-machine";
 import { put, remove } from "../test-support";
@@ -16,7 +16,7 @@ function write(key: string, value: string | undefined): void {
   if (revision > before) writes.push({ revision, key, value });
 }
 
-for (const [at, size] of fc.sample(fc.noBias(fc.tuple(fc.nat(2_999), fc.nat(4))), {
+for (const [at, size] of await fc.sample(fc.noBias(fc.tuple(fc.nat(2_999), fc.nat(4))), {
   seed: 1,
   numRuns: 6_000,
 })) {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byLevel } from "../../../test/tools/level";
 import { KvModel } from "../../../test/model/kv-model";
 import { QuotasModel, usageLine } from "../../../test/model/quotas-model";
@@ -33,7 +33,7 @@ const usage = (state: StateMachine, name: string) => {
   return [quota?.bytes, quota?.keys];
 };
 
-test("random writes and changes of nested quotas agree with a recount, also after restarts", () => {
+test("random writes and changes of nested quotas agree with a recount, also after restarts", async () => {
   const name = fc.string({ unit: fc.constantFrom("a", "b", "\xff"), minLength: 1, maxLength: 3 });
   const key = fc
     .tuple(name, fc.constantFrom(0, 0, 0, 1_025))
@@ -81,7 +81,7 @@ test("random writes and changes of nested quotas agree with a recount, also afte
     ),
   );
   let refused = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(operation, { minLength: 60, maxLength: 100 }),
       fc.nat(60),

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { create } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { slowTest } from "../../../test/tools/slow-test";
 import { byLevel } from "../../../test/tools/level";
 import { CommandSchema } from "../../proto/gen/keelson/command_pb";
@@ -79,7 +79,7 @@ slowTest.each([900, 3_900, 9_000])(
   },
 );
 
-test("any history round-trips with its hash, at any stage of compaction", () => {
+test("any history round-trips with its hash, at any stage of compaction", async () => {
   const step = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(0, 3, 2_100, 4_050, 70_000));
   const property = fc.property(fc.array(step, { maxLength: 80, size: "max" }), (steps) => {
     const state = newState();
@@ -95,7 +95,7 @@ test("any history round-trips with its hash, at any stage of compaction", () => 
     expect(hashOf(back)).toEqual(hashOf(state));
     back.database.close(true);
   });
-  fc.assert(property, { seed: 14, numRuns: byLevel({ quick: 3, ci: 30 }) });
+  await fc.assert(property, { seed: 14, numRuns: byLevel({ quick: 3, ci: 30 }) });
 });
 
 /** A state with a row in each table that travels. */

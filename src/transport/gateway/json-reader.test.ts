@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create, toJson, toJsonString, fromJsonString, type DescMessage } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   AuthUserAddRequestSchema,
   LeaseGrantRequestSchema,
@@ -221,7 +221,7 @@ describe("requests are parsed exactly", () => {
     expect(decodeBase64("Zm 9v")).toBeUndefined();
   });
 
-  test("protobuf's JSON output round-trips", () => {
+  test("protobuf's JSON output round-trips", async () => {
     const bytes = fc.uint8Array({ maxLength: 40 });
     const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
     const range = fc.record({
@@ -242,7 +242,7 @@ describe("requests are parsed exactly", () => {
       target: fc.constant(0),
       targetUnion: int64.map((value) => ({ case: "version" as const, value })),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(compare, { maxLength: 3 }),
         fc.array(operation, { maxLength: 4 }),
@@ -296,8 +296,8 @@ describe("a body split at any position", () => {
     "3",
   ];
 
-  test("yields complete values", () => {
-    fc.assert(
+  test("yields complete values", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: body.length }), { maxLength: 12 }), (cuts) => {
         const scanner = new JsonScanner();
         const values: string[] = [];
@@ -318,7 +318,7 @@ describe("a body split at any position", () => {
     );
   });
 
-  test("yields a value or a rejection for arbitrary bytes", () => {
+  test("yields a value or a rejection for arbitrary bytes", async () => {
     const piece = fc.constantFrom(
       "{",
       "}",
@@ -341,7 +341,7 @@ describe("a body split at any position", () => {
       "YQ==",
     );
     let values = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 20 }), (pieces) => {
         const text = pieces.join("");
         let accepted: unknown;

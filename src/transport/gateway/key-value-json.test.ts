@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { create, toBinary, toJson } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
 import { KeyValueJson } from "./key-value-json";
 
 const number = fc.oneof(fc.constant(0n), fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.bigInt(0n, 300n));
 const bytes = fc.uint8Array({ maxLength: 40 });
 
-test("the output matches the protobuf library's JSON at any buffer offset", () => {
-  fc.assert(
+test("the output matches the protobuf library's JSON at any buffer offset", async () => {
+  await fc.assert(
     fc.property(bytes, bytes, fc.tuple(number, number, number, number), (key, value, numbers) => {
       const [createRevision, modRevision, version, lease] = numbers;
       const message = create(KeyValueSchema, { key, value, createRevision, modRevision, version, lease });

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { create, toBinary } from "@bufbuild/protobuf";
 import { connect } from "node:http2";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   RangeResponseSchema,
   TxnRequestSchema,
@@ -58,7 +58,7 @@ describe("hostile clients", () => {
   test("any request body results in a gRPC status", async () => {
     const http2 = session(running.url);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom(rangePath, watchPath),
         fc.array(fc.uint8Array({ minLength: 1, maxLength: 40 }), { maxLength: 5 }),
         async (path, pieces) => {
@@ -89,7 +89,7 @@ describe("hostile clients", () => {
         return Buffer.concat([head, payload]);
       });
     await fc.assert(
-      fc.asyncProperty(fc.array(someFrame, { maxLength: 6 }), async (frames) => {
+      fc.property(fc.array(someFrame, { maxLength: 6 }), async (frames) => {
         const socket = await tcp(running.port);
         socket.resume();
         socket.write("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "latin1");
@@ -365,8 +365,8 @@ describe("ping policy", () => {
 });
 
 describe("frames", () => {
-  test("messages round-trip when split at any position", () => {
-    fc.assert(
+  test("messages round-trip when split at any position", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 30 }), { maxLength: 6 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 40 }),
@@ -400,8 +400,8 @@ describe("headers", () => {
     }
   });
 
-  test("status messages are encoded as printable ASCII, and round-trip", () => {
-    fc.assert(
+  test("status messages are encoded as printable ASCII, and round-trip", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         const wire = encodeGrpcMessage(text);
         expect(wire).toMatch(/^[\x20-\x7e]*$/);

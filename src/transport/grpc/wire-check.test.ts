@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   PutRequestSchema,
   RangeRequestSchema,
@@ -62,9 +62,9 @@ test("all encoder output is accepted, including unknown fields", () => {
   expect(wireProblem(TxnRequestSchema, unknown)).toBeUndefined();
 });
 
-test("an accepted message always decodes, unless a string is invalid UTF-8", () => {
+test("an accepted message always decodes, unless a string is invalid UTF-8", async () => {
   let passed = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       if (wireProblem(TxnRequestSchema, bytes) !== undefined) return;
       fromBinary(TxnRequestSchema, bytes);

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "bun:test";
 import { createServer, type Server, type Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { tcp, type WireFrame, wireFrames } from "../grpc/test-support";
 import { integerBytes } from "../../proto/http2/hpack";
 import { OutputBudget } from "../../proto/http2/output";
@@ -745,7 +745,7 @@ test("arbitrary frames in arbitrary chunks neither throw nor leak state", async 
     { weight: 1, arbitrary: fc.uint8Array({ maxLength: 30 }).map((bytes) => Buffer.from(bytes)) },
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(someFrame, { maxLength: 12 }),
       fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 8 }),
       async (frames, cuts) => {

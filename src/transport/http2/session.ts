@@ -203,10 +203,8 @@ export class Http2Session extends Http2Connection<Http2Stream> implements Stream
   turnEnded(): void {
     this.output.turnEnded();
     if (this.closed || this.closing) return;
-    if (this.#answeredBefore.length > 0) {
-      for (const stream of this.#answeredBefore) {
-        if (!stream.closed) this.resetStream(stream, errorCode.noError);
-      }
+    for (const stream of this.#answeredBefore) {
+      if (!stream.closed) this.resetStream(stream, errorCode.noError);
     }
     this.#answeredBefore = this.#answered;
     if (this.#answered.length > 0) this.#answered = [];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { wellFormed } from "../../consensus/messages";
 import type { Entry, Message } from "../../consensus/types";
 import type { MemberMessage, PeerMessage } from "../../member/requests/peer-message";
@@ -252,8 +252,8 @@ function wellTyped(message: PeerMessage): boolean {
 
 describe("a message", () => {
   for (const [kind, arbitrary] of Object.entries(arbitraries)) {
-    test(`of kind ${kind} round-trips`, () => {
-      fc.assert(
+    test(`of kind ${kind} round-trips`, async () => {
+      await fc.assert(
         fc.property(arbitrary as fc.Arbitrary<PeerMessage>, (message) => {
           expect(decoded(encoded(message))).toEqual(message);
         }),
@@ -262,8 +262,8 @@ describe("a message", () => {
     });
   }
 
-  test("that is truncated anywhere is rejected", () => {
-    fc.assert(
+  test("that is truncated anywhere is rejected", async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), (message, at) => {
         const bytes = encoded(message);
         const cut = bytes.subarray(0, prefixBytes + (at % (bytes.length - prefixBytes)));
@@ -273,17 +273,17 @@ describe("a message", () => {
     );
   });
 
-  test("with trailing bytes is rejected", () => {
-    fc.assert(
+  test("with trailing bytes is rejected", async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(255), (message, more) => {
         expect(() => decoded(Buffer.concat([encoded(message), Buffer.of(more)]))).toThrow(Malformed);
       }),
     );
   });
 
-  test("that was mutated is rejected, or decodes to valid types", () => {
+  test("that was mutated is rejected, or decodes to valid types", async () => {
     let accepted = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         anyMessage,
         fc.array(fc.record({ at: fc.nat(), to: fc.nat(255) }), { minLength: 1, maxLength: 4 }),
@@ -308,8 +308,8 @@ describe("a message", () => {
     expect(accepted).toBeGreaterThan(100);
   });
 
-  test("of random bytes is rejected, or decodes to valid types", () => {
-    fc.assert(
+  test("of random bytes is rejected, or decodes to valid types", async () => {
+    await fc.assert(
       fc.property(fc.nat(17), fc.uint8Array({ maxLength: 60 }), (kind, body) => {
         const bytes = Buffer.concat([Buffer.alloc(prefixBytes), Buffer.of(codecVersion, kind), body]);
         try {
@@ -359,8 +359,8 @@ describe("a message", () => {
   });
 });
 
-test("numbers have one canonical encoding", () => {
-  fc.assert(
+test("numbers have one canonical encoding", async () => {
+  await fc.assert(
     fc.property(counter, (value) => {
       const writer = new ByteWriter(1);
       writer.varint(value);
@@ -378,8 +378,8 @@ test("numbers have one canonical encoding", () => {
 });
 
 describe("a stream", () => {
-  test("yields the same messages however it is split", () => {
-    fc.assert(
+  test("yields the same messages however it is split", async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyMessage, { minLength: 1, maxLength: 8 }),
         fc.array(fc.integer({ min: 1, max: 90 }), { minLength: 1, maxLength: 30 }),
@@ -404,8 +404,8 @@ describe("a stream", () => {
     );
   });
 
-  test("detects every changed byte", () => {
-    fc.assert(
+  test("detects every changed byte", async () => {
+    await fc.assert(
       fc.property(anyMessage, fc.nat(), fc.integer({ min: 1, max: 255 }), (message, at, by) => {
         const bytes = encoded(message, { kind: "timeout-now", from, to, term: 1 });
         // The second message stays unchanged. If it were damaged, the first one would still arrive.

@@ -5,7 +5,7 @@
 import { afterEach, describe, expect, mock, test } from "bun:test";
 import { type ClientHttp2Session, connect as connectHttp2, constants } from "node:http2";
 import { createServer, type Server, type Socket } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hexId } from "../../base/ids";
 import { tcp, wireFrames } from "../grpc/test-support";
 import { frameType, preface, writeFrameHeader } from "../../proto/http2/protocol";
@@ -316,7 +316,7 @@ describe("the peer port", () => {
   test("survives arbitrary frames after a valid handshake", async () => {
     const member = await alone();
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(
           fc.record({
             type: fc.nat(12),
@@ -419,7 +419,7 @@ describe("a member that dials a non-member", () => {
   });
 
   test("survives any response", async () => {
-    const frames = fc.sample(
+    const frames = await fc.sample(
       fc.array(
         fc.record({
           type: fc.nat(10),
@@ -429,7 +429,7 @@ describe("a member that dials a non-member", () => {
         }),
         { minLength: 1, maxLength: 8 },
       ),
-      100,
+      { numRuns: 100 },
     );
     let at = 0;
     const babbling = await fake((socket) => {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decode, naturalView } from "../decoders";
 import { readObject } from "./object";
 import { decodeObject } from "./protobuf";
@@ -33,7 +33,7 @@ test("custom resources are decoded as JSON, and encrypted objects are identified
 test("a damaged object is shown or refused with a reason", async () => {
   const whole = sample("Lease.pb");
   const outcomes = new Set<boolean>();
-  for (const [at, byte] of fc.sample(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), {
+  for (const [at, byte] of await fc.sample(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), {
     seed: 1,
     numRuns: 200,
   })) {

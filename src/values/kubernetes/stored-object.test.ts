@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { containerKeysOf, namespaceKey } from "./key-paths";
 import { storedObjectOf } from "./stored-object";
 
@@ -31,8 +31,8 @@ test("a manifest under another key is not a stored object", () => {
   expect(storedObjectOf("templates/pod", podJson)).toBeUndefined();
 });
 
-test("a damaged value never throws", () => {
-  fc.assert(
+test("a damaged value never throws", async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(pod, podJson),
       fc.nat(600),

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { until } from "../../../../test/tools/until";
 import { ConnectionDeadlines, timeoutsDefault } from "./connection-deadlines";
 import { createHttpServer } from "./http-server";
@@ -130,8 +130,8 @@ test("pipelined requests start a few at a time, and are all answered in order", 
   socket.destroy();
 });
 
-test("input split after request heads reassembles unchanged, and bodies are not split", () => {
-  fc.assert(
+test("input split after request heads reassembles unchanged, and bodies are not split", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.oneof(fc.constant("\r\n\r\n"), fc.constant("x".repeat(300)), fc.string()), {
         maxLength: 40,
