@@ -26,6 +26,9 @@ const withoutNumbers = (text: string) =>
   text.replace(/\b[\da-f]{12,}\b|[\d.]+(?:[µm]?s\b| [kM]B)?/g, "N").replace(/([ -])\1+/g, "$1");
 const nothing = () => undefined;
 
+/** Go's protobuf library separates fields by one or two spaces, depending on a hash of etcdctl's executable. */
+const withOneSpaceInAlarms = (text: string) => text.replace(/^(memberID:\d+) {2}(?=alarm:)/gm, "$1 ");
+
 /** etcdctl 3.7 draws tables with Unicode lines. Keelson keeps the ASCII borders that scripts split on. */
 const withAsciiBorders = (latin1: string) =>
   Buffer.from(
@@ -45,7 +48,7 @@ export const knownDifferences: Readonly<Record<string, Difference>> = {
     reason:
       "etcdctl 3.7 dropped a trailing space and prints null for no events; Keelson keeps its released output",
     same: ({ out, error, code }) => [
-      out.replace(/ $/gm, "").replace('"Events":[]', '"Events":null'),
+      withOneSpaceInAlarms(out).replace(/ $/gm, "").replace('"Events":[]', '"Events":null'),
       error,
       code,
     ],
