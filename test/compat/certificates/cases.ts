@@ -1,4 +1,4 @@
-/** The certificates that etcd and Keelson are both shown, with the verdict that both must reach. */
+/** The certificates that etcd and Keelson are both shown, with the verdict that each must reach. */
 import { createPublicKey, generateKeyPairSync } from "node:crypto";
 import {
   ecKey,
@@ -31,6 +31,20 @@ export interface Case {
 const all: readonly Role[] = ["client", "peer", "server"];
 const none: readonly Role[] = [];
 export const cases: Case[] = [];
+
+/** The reference etcd is built with Go 1.27, whose parser differs from Go 1.26's in these cases. Keelson follows Go 1.26. */
+const changedInGo127: Readonly<Record<string, readonly Role[]>> = {
+  "an IPv4-mapped IP": none,
+  "a second common name as VisibleString": all,
+  "a second common name as BIT STRING": all,
+};
+
+export type Product = "etcd" | "Keelson";
+
+export function mustAccept(product: Product, { name, acceptedAs }: Case, role: Role): boolean {
+  const roles = product === "etcd" ? (changedInGo127[name] ?? acceptedAs) : acceptedAs;
+  return roles.includes(role);
+}
 
 function add(
   name: string,
@@ -312,7 +326,7 @@ for (const [name, edit] of Object.entries({
   add(`a CA file with ${name}`, none, edit(root.pem), [newLeaf(root)]);
 }
 
-// Certificates that Go's parser rejects.
+// Certificates that Go 1.26's parser rejects.
 for (const [type, tag, acceptedAs] of [
   ["PrintableString", 0x13, all],
   ["TeletexString", 0x14, all],

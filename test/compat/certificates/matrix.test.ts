@@ -28,7 +28,7 @@ import {
   startKeelson,
 } from "../../tools/server";
 import { until } from "../../tools/until";
-import { type Case, cases, type Role } from "./cases";
+import { type Case, cases, mustAccept, type Product, type Role } from "./cases";
 import { ecKey, issue, keyPem, newCa, newLeaf, rsaKey, saved } from "./issue";
 
 const ca = newCa();
@@ -96,13 +96,14 @@ function ask(port: number, options: ConnectionOptions): Promise<string | undefin
 
 /** Names the cases whose verdict is not the expected one. */
 async function mistakes(
+  product: Product,
   role: Role,
   isAccepted: (one: Case) => boolean | Promise<boolean>,
 ): Promise<string[]> {
   const found: string[] = [];
   for (const one of cases) {
     const accepted = await isAccepted(one);
-    if (accepted !== one.acceptedAs.includes(role))
+    if (accepted !== mustAccept(product, one, role))
       found.push(`${accepted ? "accepts" : "rejects"} ${one.name}`);
   }
   return found;
@@ -128,14 +129,11 @@ async function serveCases(connected: (one: Case, socket: TLSSocket) => void, fai
 }
 
 /** Lets a process connect to the servers of all cases. It has accepted a server if it sends a request there. */
-async function mistakesOfProcess(
-  command: (urls: string[]) => string[],
-  onlyHttp2 = false,
-): Promise<string[]> {
+async function mistakesOfProcess(product: Product, command: (urls: string[]) => string[]): Promise<string[]> {
   const [accepted, ended] = [new Set<Case>(), new Set<Case>()];
   const urls = await serveCases(
     (one, socket) => {
-      const counts = !onlyHttp2 || socket.alpnProtocol === "h2";
+      const counts = product === "etcd" || socket.alpnProtocol === "h2";
       socket.once("data", (chunk) => {
         if (counts && String(chunk) !== badCertificateNotice) accepted.add(one);
         socket.destroy();
@@ -147,9 +145,9 @@ async function mistakesOfProcess(
   launch(command([...urls.values()]));
   await until("every server was tried", () => ended.size === cases.length, 90_000);
   // On a busy machine, a first attempt can time out. The assertion names what is still missing afterwards.
-  const isComplete = () => cases.every((one) => accepted.has(one) || !one.acceptedAs.includes("server"));
+  const isComplete = () => cases.every((one) => accepted.has(one) || !mustAccept(product, one, "server"));
   await Promise.allSettled([until("all valid servers are accepted", isComplete, 90_000)]);
-  return mistakes("server", (one) => accepted.has(one));
+  return mistakes(product, "server", (one) => accepted.has(one));
 }
 
 describe.each([
@@ -162,7 +160,7 @@ describe.each([
       for (const maxVersion of ["TLSv1.3", "TLSv1.2"] as const) {
         const isAccepted = async ({ cert, key }: Case) =>
           (await ask(ports[role], { cert, key, maxVersion })) !== undefined;
-        expect({ role, maxVersion, mistakes: await mistakes(role, isAccepted) }).toEqual({
+        expect({ role, maxVersion, mistakes: await mistakes(product, role, isAccepted) }).toEqual({
           role,
           maxVersion,
           mistakes: [],
@@ -187,7 +185,7 @@ describe.each([
       "--name=m0",
       `--initial-cluster=${[peer, ...urls].map((url, at) => `m${at}=${url}`).join()}`,
     ];
-    expect(await mistakesOfProcess(command, product === "Keelson")).toEqual([]);
+    expect(await mistakesOfProcess(product, command)).toEqual([]);
   });
 
   test("matches host names", async () => {
@@ -303,7 +301,7 @@ test("etcdctl verifies servers", async () => {
     "get",
     "a",
   ];
-  expect(await mistakesOfProcess(command)).toEqual([]);
+  expect(await mistakesOfProcess("etcd", command)).toEqual([]);
 });
 
 test("Keelson's commands verify servers, and send nothing to one that they reject", async () => {
@@ -342,7 +340,12 @@ test("Keelson's commands verify servers, and send nothing to one that they rejec
     rest: (url: string) => succeeds(fetchMember(url, "/secret", {}, tls).then((answer) => answer.text())),
   };
   for (const [client, call] of Object.entries(clients)) {
-    expect([client, await mistakes("server", (one) => call(urls.get(one)!))]).toEqual([client, []]);
+    expect([client, await mistakes("Keelson", "server", (one) => call(urls.get(one)!))]).toEqual([
+      client,
+      [],
+    ]);
   }
-  expect(await mistakes("server", (one) => received.get(one)?.includes("secret") === true)).toEqual([]);
+  expect(
+    await mistakes("Keelson", "server", (one) => received.get(one)?.includes("secret") === true),
+  ).toEqual([]);
 });
