@@ -19,6 +19,16 @@ test("ShellCheck accepts the script", () => {
   expect(run(shellcheckTool.ensure(), "--norc", script)).toEqual({ code: 0, output: "" });
 });
 
+test("Ctrl-C ends the script, even if the program that it interrupts exits normally", () => {
+  // The help is printed by cat. This replacement behaves like a program that handles the signal, or that is just finishing.
+  const programs = scratchDir("programs");
+  writeFileSync(join(programs, "cat"), "#!/bin/sh\nsleep 0.2\nkill -s INT $PPID\nsleep 0.2\n", {
+    mode: 0o755,
+  });
+  const env = { PATH: `${programs}:${process.env["PATH"]}` };
+  expect(Bun.spawnSync([script, "--help"], { env }).signalCode).toBe("SIGINT");
+});
+
 test("the manual has the same steps as the script's help, in the same order", () => {
   const manual = ["kubeadm: migrate", "kubeadm: cancel", "kubeadm: roll back"].map(manualBlock).join("");
   const inManual = manual.match(/(?<=migrate\.sh )(?:roll-back )?[a-z-]+/g);

@@ -6,6 +6,8 @@
 # blocks the kubelet for 34 seconds, so it does not start the pod that would provide the store.
 set -euo pipefail
 umask 077
+# Without a trap, bash ignores Ctrl-C if the current program exits normally, because it has just finished or handles the signal.
+trap 'trap - INT; kill -s INT $$' INT
 
 usage() {
   cat << END
