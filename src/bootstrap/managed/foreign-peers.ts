@@ -136,7 +136,8 @@ export class ForeignPeers {
       return notChecked(conditionName, "The peers have not been checked yet.");
     if (this.#foreign.length > 0) {
       const labels = [...this.#namesByLabel()];
-      // The general remedy is to empty the machine. An emptied copy of a member would replace it at its next outage.
+      // The usual advice, to empty the data directory, is unsafe for a machine that has a member's name. Once empty, it
+      // would replace that member the next time the member is down.
       const namesakes = labels.filter(([label, name]) => label !== name);
       const first = namesakes.map(
         ([label, name]) => `If ${label} is a copy of ${name}, or a machine that it has left, only stop it. `,

@@ -12,7 +12,7 @@ export function isLoginSuspended(member: StatusMember, user: string, remote: str
   return !isLocalAdministrator || !isSourceLost(member);
 }
 
-/** Lag alone does not show that the source is lost. It may be rejecting the standby because root's password has changed. */
+/** Lag does not prove that the source is down. A working source may reject the standby because root's password has changed. */
 function isSourceLost(member: StatusMember): boolean {
   const { confirmed, divergence, sourceReport, rejectedAtMs = 0 } = member.state.standby.record!;
   if (divergence !== undefined) return true;

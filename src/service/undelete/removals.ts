@@ -36,7 +36,7 @@ interface IntactVersion {
 }
 
 export interface ScanOptions {
-  /** Set for the list of deletions, which scans the whole store, and therefore reads fewer values. */
+  /** Set when listing deletions. That scan covers the whole store, so it reads fewer values to stay fast. */
   readonly isForList?: boolean;
   /** Beyond this many removals, the older ones are dropped. */
   readonly removalsMax?: number;

@@ -17,7 +17,7 @@ export interface Details {
   readonly volumeKey?: string;
   /** Of a volume: the UID of its claim. */
   readonly claimUid?: string;
-  /** Of a volume with the reclaim policy `Delete` or `Recycle`: the key of its claim, without which its data is erased. */
+  /** The key of a volume's claim. Set only if the reclaim policy is `Delete` or `Recycle`, which erase the data once the claim is gone. */
   readonly neededClaimKey?: string;
   /** Of a definition: the names of its versions, and of those in which Kubernetes knows objects to be stored. */
   readonly versions?: readonly string[] | undefined;

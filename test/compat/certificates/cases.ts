@@ -1,4 +1,4 @@
-/** The certificates that etcd and Keelson are both shown, with the verdict that each must reach. */
+/** Test certificates, and whether etcd and Keelson must accept each of them. */
 import { createPublicKey, generateKeyPairSync } from "node:crypto";
 import {
   ecKey,

@@ -1,4 +1,4 @@
-/** etcd and Keelson accept and reject the same certificates: from clients, from members, and from servers. */
+/** Compares which certificates etcd and Keelson accept from clients, members and servers. `cases.ts` lists the differences. */
 import { afterAll, afterEach, describe, expect, test } from "bun:test";
 import { type ChildProcess, spawn } from "node:child_process";
 import { X509Certificate } from "node:crypto";
