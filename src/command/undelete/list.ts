@@ -2,6 +2,7 @@
 import { countOf, plural } from "../../base/text/format";
 import { BadUsage } from "../../config/bad-usage";
 import type { DeletionListJson } from "../../rest/operations/undelete";
+import { omittedText } from "../../service/undelete/target";
 import { destinationTimeoutMs, withQuery } from "../backup/common";
 import { printLines } from "../framework/output";
 import { Remote } from "../inspect/remote";
@@ -57,7 +58,7 @@ function footerLines({ deletions, total, since, sinceRevision }: DeletionListJso
     deletions.some(({ command }) => command === undefined) &&
       "A name with a NUL byte cannot be passed to a command; use a shorter --prefix, the console or the REST API.",
     `The list covers only the retained history, since ${start}.`,
-    "It omits routine deletions, such as those of pods, events and expired leases.",
+    omittedText,
     "To search the backups for an older deletion, name what was deleted:",
     "  keelson undelete --namespace NAME | --prefix PREFIX | KEY",
   ].filter((text) => text !== false);

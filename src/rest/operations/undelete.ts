@@ -9,7 +9,7 @@ import { pointHint } from "../../base/domain/history-point";
 import { Maintenance } from "../../proto/gen/etcd/rpc_pb";
 import { listedCommandOf } from "../../service/undelete/deletion-list";
 import { type Deletion, namedKeysMax, type UndeleteResult } from "../../service/undelete/report";
-import { defaultSinceMs, type Target } from "../../service/undelete/target";
+import { defaultSinceMs, omittedText, type Target } from "../../service/undelete/target";
 import { wantedPointOf } from "../../service/undelete/wanted-point";
 import * as field from "../fields";
 import { jsonAnswer, operation } from "../operation";
@@ -151,8 +151,7 @@ export const undeleteOperations = [
     summary: "List recent deletions",
     description:
       "Groups the deletions in the retained history by Kubernetes namespace, by owner, or by prefix and period. " +
-      "Routine deletions, such as those of pods, events and expired leases, are omitted. To find an older " +
-      "deletion in the backups, pass its name to POST /deletion-previews.",
+      `${omittedText} To find an older deletion in the backups, pass its name to POST /deletion-previews.`,
     query: { limit: integer("The maximum number of deletions. Defaults to 20.", 0, 100) },
     answers: { 200: jsonAnswer("The deletions.", ListShape) },
     problems: ["bad-parameter"],

@@ -100,6 +100,50 @@ test("dependents are counted with their owner, and resources with their definiti
   ]);
 });
 
+test("of the objects that have a controller, only the old revisions of workloads are omitted", async () => {
+  const store = withShop();
+  const operator = "/registry/clusterroles/operator";
+  const claims = ["0", "1"].map((name) => `/registry/persistentvolumeclaims/shop/data-${name}`);
+  const [secret, job] = ["/registry/secrets/shop/main", "/registry/jobs/shop/nightly"];
+  const bank = "/registry/namespaces/bank";
+  store.putObject(operator);
+  for (const key of [...claims, secret, job, bank, definitionKey]) store.putObject(key, { owner: operator });
+  for (const key of [...claims, secret, job, pod, replicaSet, bank, definitionKey]) store.remove(key);
+  expect(await store.list()).toEqual([
+    [`keelson undelete ${definitionKey}`, 1],
+    ["keelson undelete --namespace bank --prefix /registry/", 1],
+    [`keelson undelete ${secret}`, 1],
+    ["keelson undelete --prefix /registry/persistentvolumeclaims/shop/", 2],
+  ]);
+});
+
+test("a deletion after an undelete has its own row, although the UIDs are the same", async () => {
+  const store = withShop();
+  const [database, secret] = ["/registry/example.com/databases/shop/main", "/registry/secrets/shop/main"];
+  store.putObject(database);
+  store.putObject(secret, { owner: database });
+  for (const key of [database, secret]) store.remove(key);
+  await (await store.plan({ kind: "key", name: database }))!.write();
+  store.putObject(secret, { owner: database, spec: { password: "new" } });
+  store.remove(secret);
+  expect(await store.list()).toEqual([
+    [`keelson undelete ${secret}`, 1],
+    [`keelson undelete ${database}`, 2],
+  ]);
+});
+
+test("the contents of a namespace are counted with the namespace's owner", async () => {
+  const store = withShop();
+  const tenant = "/registry/clusterroles/tenant";
+  store.putObject(tenant);
+  store.putObject(namespace, { owner: tenant });
+  store.remove(tenant);
+  store.putObject(namespace, { owner: tenant, isTerminating: true });
+  for (const key of [pod, replicaSet, deployment, namespace]) store.remove(key);
+  expect(await store.list()).toEqual([[`keelson undelete ${tenant}`, 4]]);
+  expect((await store.plan({ kind: "key", name: tenant }))!.order).toHaveLength(4);
+});
+
 test("many objects of one kind share a row, and a pod without an owner is the first to be omitted", async () => {
   const store = withShop();
   const maps = ["a", "b", "c"].map((name) => `/registry/configmaps/shop/${name}`);

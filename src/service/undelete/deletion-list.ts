@@ -1,12 +1,7 @@
 /** Groups the removals of the retained history into deletions, and picks those that look most like accidents. */
 import type { Revision } from "../../base/ids";
 import type { Writer } from "../../state/history/writers";
-import {
-  hasController,
-  hidesStartOfDeletion,
-  isContainer,
-  isPod,
-} from "../../values/kubernetes/deletion-rules";
+import { hidesStartOfDeletion, isContainer, isPod, isPruned } from "../../values/kubernetes/deletion-rules";
 import { containerKeysOf, folderOf, lastSegmentOf } from "../../values/kubernetes/key-paths";
 import { namespaceType } from "../../values/kubernetes/stored-object";
 import { Period, writerNameOf } from "./periods";
@@ -97,13 +92,21 @@ async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Re
           revision > (object!.isEncrypted ? one.createdBy : one.revision) && revision < object!.endedAt,
       );
   const caused = new Map<Removal, number>();
-  const rootByUid = new Map<string, Removal>();
+  const roots = new Map<Removal, Removal>();
+  const latestByUid = new Map<string, Removal>();
+  // An undelete brings a UID back, so a deleted owner explains only the removal of what existed before.
+  const ownerOf = ({ object, createdBy }: Removal): Removal | undefined =>
+    object?.owners
+      .map(({ uid }) => latestByUid.get(uid))
+      .find((owner) => owner !== undefined && createdBy < owner.revision);
   for (const removal of removals.toReversed()) {
     await pace();
     const { object } = removal;
-    const ownerRoot = object?.owners.map(({ uid }) => rootByUid.get(uid)).find((one) => one !== undefined);
-    const root = (object && containers.size > 0 ? containerOf(removal) : undefined) ?? ownerRoot ?? removal;
-    if (object !== undefined && !object.isEncrypted) rootByUid.set(object.uid, root);
+    const cause =
+      (object && containers.size > 0 ? containerOf(removal) : undefined) ?? ownerOf(removal) ?? removal;
+    const root = roots.get(cause) ?? cause;
+    roots.set(removal, root);
+    if (object !== undefined && !object.isEncrypted) latestByUid.set(object.uid, removal);
     caused.set(root, (caused.get(root) ?? 0) + (root === removal ? 0 : removal.keys));
   }
   return caused;
@@ -124,8 +127,8 @@ function seriesNameOf(removal: Removal): string {
   return `${writerNameOf(removal)} ${prefix.slice(0, prefix.indexOf("/", 1) + 1)}`;
 }
 
-/** Controllers routinely delete and replace their objects. Such a removal is listed only as part of a larger deletion. */
-const isRoutine = ({ object }: Removal): boolean => object !== undefined && hasController(object);
+/** Such a removal is listed only as part of a larger deletion. */
+const isRoutine = ({ object }: Removal): boolean => object !== undefined && isPruned(object);
 
 async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): AsyncGenerator<Group> {
   const alone = (root: Removal): Group => ({
@@ -148,7 +151,7 @@ async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): Asyn
   for (const root of [...caused.keys()].toReversed()) {
     await pace();
     if (root.object !== undefined && isContainer(root.object)) {
-      if (!isRoutine(root)) yield alone(root);
+      yield alone(root);
       continue;
     }
     const name = seriesNameOf(root);

@@ -12,6 +12,10 @@ export type Target = DeletionTarget;
 /** How far back the backups are searched by default. */
 export const defaultSinceMs = 2 * 86_400_000;
 
+/** What the list of deletions omits, as the command, the API and the console say it. */
+export const omittedText =
+  "Routine deletions are omitted, such as those of events, expired leases, and the pods, ReplicaSets and Jobs that have a controller.";
+
 export const shown = (name: string): string => plainLine(fromBinaryString(name));
 
 export function targetText({ kind, name, apiPrefix }: Target): string {

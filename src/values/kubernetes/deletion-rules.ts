@@ -14,6 +14,9 @@ const transientTypes = new Set([
   "VolumeAttachment.storage.k8s.io",
 ]);
 
+/** A workload's controller keeps only the last few of these. */
+const prunedTypes = new Set(["ReplicaSet.apps", "ControllerRevision.apps", "Job.batch"]);
+
 export const hasController = ({ owners }: StoredObject): boolean => owners.some((one) => one.isController);
 
 export const isPod = ({ type }: StoredObject): boolean => type === "Pod";
@@ -22,6 +25,13 @@ export const isPod = ({ type }: StoredObject): boolean => type === "Pod";
 export function isTransient(object: StoredObject): boolean {
   return transientTypes.has(object.type) || object.isAutomanaged || (isPod(object) && hasController(object));
 }
+
+/**
+ * Whether the deletion of this object is routine, unless it is part of a larger one. A controller alone is no sign of
+ * that: namespaces and volume claims can have one too.
+ */
+export const isPruned = (object: StoredObject): boolean =>
+  prunedTypes.has(object.type) && hasController(object);
 
 /** Deleting a namespace or a definition deletes its contents, which do not name it as their owner. */
 export const isContainer = ({ type }: StoredObject): boolean =>

@@ -5,7 +5,7 @@ import { fromBinaryString } from "../../../base/bytes";
 import { countOf, plural } from "../../../base/text/format";
 import { formatTime } from "../../../base/text/time";
 import type { ListedDeletion } from "../../../service/undelete/deletion-list";
-import type { Target } from "../../../service/undelete/target";
+import { omittedText, type Target } from "../../../service/undelete/target";
 import type { DeletionList } from "../../../service/undelete/undeletes";
 import { Empty, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -93,7 +93,7 @@ function Listed({ request, list }: { readonly request: PageRequest; readonly lis
       />
       <p class="muted note">
         {total > rows.length && `Showing the ${rows.length} largest of ${plural(total, "deletion")}. `}
-        Routine deletions, such as those of events, replaced pods and expired leases, are omitted.
+        {omittedText}
       </p>
     </Section>
   );
