@@ -157,6 +157,40 @@ test("without a log, the last backup that has the keys is offered, with a warnin
     });
 });
 
+test("if the start of a namespace's deletion is compacted, the messages lead to the objects that are left", async () => {
+  await using member = await started();
+  const { open } = member;
+  const [namespace, key] = ["/registry/namespaces/shop", "/registry/configmaps/shop/web"];
+  await member.createShop();
+  await member.put(namespace, { isTerminating: true });
+  await member.compact();
+  for (const one of [key, namespace]) await member.remove(one);
+  expect(await failureOf(open({ namespace: "shop" }))).toContain(
+    "a deletion that began earlier is not found, even if it ended later",
+  );
+  await member.put(namespace, { uid: "second" });
+  expect((await open({ key })).create).toEqual([{ key }]);
+  await member.remove(namespace);
+  expect((await open({ key })).skipped).toEqual([
+    { key, text: expect.stringContaining("or create it again") },
+  ]);
+});
+
+test("the preview of an older row says that it also undoes later deletions", async () => {
+  await using member = await started();
+  const { api, open } = member;
+  await api.put({ "app/a1": "1", "app/a2": "1", "app/b1": "1", "app/b2": "1" });
+  await api.ok("DELETE", "/keys?prefix=app/a");
+  await api.put({ "app/b3": "1" });
+  await api.ok("DELETE", "/keys?prefix=app/b");
+  const { deletions } = await api.ok<DeletionListJson>("GET", "/deletions");
+  expect(deletions[1]).toMatchObject({ prefix: "app/", keys: 2, latest: false });
+  expect(await open({ prefix: "app/", at: deletions[1]!.revision })).toMatchObject({
+    counts: { create: 4 },
+    warnings: [expect.stringContaining("later deletions are undone too")],
+  });
+});
+
 test("a prefix is needed if several API servers have the namespace, and a time if it is encrypted", async () => {
   await using member = await started();
   const { api, open } = member;

@@ -38,7 +38,8 @@ export interface OpenerParts extends SearchParts {
 }
 
 const chosenPointWarning =
-  "the keys return as they were at the chosen point, without later changes, and keys that were created after it do not return";
+  "all missing keys return as they were at the chosen point, so later deletions are undone too; their later changes, " +
+  "and keys that were created after that point, do not return";
 
 const notFound = (text: string): StoreError => new StoreError(GrpcCode.notFound, text);
 

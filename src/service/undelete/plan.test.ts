@@ -145,7 +145,7 @@ test("an object is skipped if its owner or its namespace would still be missing"
   expect(await reasonFor(replicaSet)).toBe(`its owner ${deployment} does not exist`);
   store.remove(namespace);
   expect(await reasonFor(deployment)).toBe(
-    "its namespace shop does not exist; undelete the namespace instead",
+    "its namespace shop does not exist; undelete it first, or create it again if its deletion is not found",
   );
 });
 

@@ -174,7 +174,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   if (namespace !== undefined && !willExist(namespace, around))
     return {
       kind: "skipped",
-      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete the namespace instead`,
+      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete it first, or create it again if its deletion is not found`,
     };
   const skipReason = readabilityOf(item, around).skipReason ?? claimProblemOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
