@@ -149,6 +149,17 @@ test("an object is skipped if its owner or its namespace would still be missing"
   );
 });
 
+test("a claim that a scale-down has given to its pod is named, with the way to get it back", async () => {
+  const [pod, claim] = [inShop("pods"), inShop("persistentvolumeclaims")];
+  const store = storeWith({ [replicaSet]: {}, [pod]: { owner: replicaSet }, [claim]: {} });
+  store.putObject(claim, { owner: pod });
+  for (const key of [claim, pod]) store.remove(key);
+  expect(await store.plan({ kind: "key", name: claim })).toMatchObject({
+    leftOut: 0,
+    skipped: [{ key: claim, text: expect.stringContaining("specify a time before it had that owner") }],
+  });
+});
+
 test("an object whose owner was deleted before it is named", async () => {
   const [database, secret] = [inShop("example.com/databases"), inShop("secrets", "login")];
   const store = storeWith({ [database]: {}, [secret]: { owner: database } });

@@ -151,6 +151,9 @@ function isRecreatedByController({ key, object }: Described, around: Surrounding
   return serviceKey !== undefined && around.before(serviceKey)?.details?.hasSelector === true;
 }
 
+/** To delete a claim in a scale-down, a StatefulSet makes the claim's pod its owner. */
+const earlierOwnerAdvice = "specify a time before it had that owner, such as before a scale-down";
+
 /** The garbage collector deletes an object once all its owners are gone. An unknown owner may be an encrypted one. */
 function outcomeByOwners(item: Described, around: Surroundings): Outcome | undefined {
   const owners = ownersOf(item, around);
@@ -159,7 +162,14 @@ function outcomeByOwners(item: Described, around: Surroundings): Outcome | undef
       owner !== undefined && (!willExist(owner, around) || isReplaced(owner, around)),
   );
   if (lost.length === 0 || lost.length < owners.length) return undefined;
-  if (lost.some((owner) => isRecreatedByController(owner, around))) return { kind: "left-out" };
+  const recreated = lost.find((owner) => isRecreatedByController(owner, around));
+  // If the owner is not part of the deletion, the user has asked for this very object, and must learn why it does not return.
+  if (recreated?.isContext === true)
+    return {
+      kind: "skipped",
+      reason: `its owner ${shown(recreated.key)} cannot return; ${earlierOwnerAdvice}`,
+    };
+  if (recreated !== undefined) return { kind: "left-out" };
   const { key } = lost[0]!;
   if (around.outcomeOf(key) === "left-out") return { kind: "left-out" };
   const state = around.now(key) === undefined ? "does not exist" : "was recreated with another UID";
@@ -243,7 +253,7 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     readabilityOf(item, around).caution,
     hasOnlyUnknownOwners(item, around) &&
-      `its owner ${shown(item.object!.owners[0]!.name)} was not found; if that is gone, undelete it, or the garbage collector deletes this object again`,
+      `its owner ${shown(item.object!.owners[0]!.name)} was not found; if that is gone, the garbage collector deletes this object again, so undelete the owner, or ${earlierOwnerAdvice}`,
     namesOwnerInOtherVersion(item, around) &&
       "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => typeof text === "string");

@@ -21,6 +21,7 @@ const controllers = [
   "replicaset-controller",
   "serviceaccount-controller",
   "serviceaccount-token-controller",
+  "statefulset-controller",
 ];
 export const patienceMs = 180_000;
 

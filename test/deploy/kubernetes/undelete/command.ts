@@ -38,6 +38,11 @@ export class Undelete {
     return JSON.parse(await run.output(exitCode)) as Report;
   }
 
+  async preview(words: readonly string[]): Promise<Report> {
+    const run = await this.#start([...words, "--dry-run"]);
+    return (await run.result()) as Report;
+  }
+
   async refusal(words: readonly string[]): Promise<string | undefined> {
     return (await this.#start([...words, "--yes"])).refusal();
   }
