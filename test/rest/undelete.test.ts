@@ -191,6 +191,33 @@ test("the preview of an older row says that it also undoes later deletions", asy
   });
 });
 
+test("the preview warns if the history has a newer value than the one that returns", async () => {
+  await using member = await started();
+  const { api, open, put, remove } = member;
+  const [key, other] = ["/registry/configmaps/shop/web", "/registry/configmaps/shop/other"];
+  const warning = expect.stringMatching(/^1 key would return with an older value.*configmaps\/shop\/web/);
+  await member.createShop();
+  // Controllers update objects while their namespace is being deleted.
+  await put("/registry/namespaces/shop", { isTerminating: true });
+  await put(key, { status: { replicas: 0 } });
+  await member.deleteShop();
+  const first = await open({ namespace: "shop" });
+  expect(first.warnings).toEqual([]);
+  await api.run(`${first.path}/undelete`);
+  await put(key, { spec: { changed: 1 } });
+  expect((await open({ namespace: "shop" })).warnings).toEqual([]);
+  await remove(key);
+  expect((await open({ namespace: "shop" })).warnings).toEqual([warning]);
+  expect((await open({ key })).warnings).toEqual([]);
+
+  // Under a prefix, the key changes between two deletes of one deletion.
+  for (const one of [key, other]) await put(one);
+  await remove(other);
+  await put(key, { spec: { changed: 2 } });
+  await remove(key);
+  expect((await open({ prefix: "/registry/configmaps/shop/" })).warnings).toContainEqual(warning);
+});
+
 test("a prefix is needed if several API servers have the namespace, and a time if it is encrypted", async () => {
   await using member = await started();
   const { api, open } = member;

@@ -7,6 +7,7 @@ import { type DeletionLoad, type FileSource, partOf, type Previews } from "../re
 import type { Finding } from "./evidence";
 import { type KeySource, snapshotSource, versionsOf } from "./key-source";
 import { objectsNow, survivorsOf } from "./local-store";
+import { outdatedKeysOf } from "./outdated-keys";
 import type { Instant } from "./periods";
 import { stillRunningText } from "./plan";
 import { type Item, itemOf } from "./surroundings";
@@ -22,7 +23,7 @@ import {
   type WantedDeletion,
 } from "./search";
 import { requireOneApiServer, select } from "./selection";
-import { isOwnKey, targetText } from "./target";
+import { isOwnKey, shown, targetText } from "./target";
 
 /** What a member keeps in memory about a deletion. The values are in its preview. */
 export interface OpenedDeletion {
@@ -91,7 +92,21 @@ export class Opener {
     const { object } = finding.first;
     if (target.kind === "namespace" && object !== undefined)
       requireOneApiServer(target.name, [...prefixes, object.prefix]);
-    return this.#openFound(finding);
+    const opened = await this.#openFound(finding);
+    // The revisions of another destination or series may be unrelated to those of this store.
+    if (usesHistory(this.wanted)) await this.#warnOfOutdatedKeys(opened);
+    return opened;
+  }
+
+  async #warnOfOutdatedKeys({ deletion, items }: OpenedDeletion): Promise<void> {
+    const { member } = this.parts;
+    using history = new RetainedHistory(member, this.load.job);
+    const keys = await outdatedKeysOf(member.state, history, deletion, items);
+    if (keys.length > 0)
+      this.#warnings.push(
+        `${plural(keys.length, "key")} would return with an older value than the history has, such as ${shown(keys[0]!)}; ` +
+          "to get the last value of such a key, undelete it by name first",
+      );
   }
 
   async #openFound({
