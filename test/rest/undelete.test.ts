@@ -191,11 +191,11 @@ test("the preview of an older row says that it also undoes later deletions", asy
   });
 });
 
-test("the preview warns if the history has a newer value than the one that returns", async () => {
+test("the preview warns if the history has a later version than the one that returns", async () => {
   await using member = await started();
   const { api, open, put, remove } = member;
   const [key, other] = ["/registry/configmaps/shop/web", "/registry/configmaps/shop/other"];
-  const warning = expect.stringMatching(/^1 key would return with an older value.*configmaps\/shop\/web/);
+  const warning = expect.stringMatching(/a later version of 1 key.*configmaps\/shop\/web/);
   await member.createShop();
   // Controllers update objects while their namespace is being deleted.
   await put("/registry/namespaces/shop", { isTerminating: true });
@@ -216,6 +216,18 @@ test("the preview warns if the history has a newer value than the one that retur
   await put(key, { spec: { changed: 2 } });
   await remove(key);
   expect((await open({ prefix: "/registry/configmaps/shop/" })).warnings).toContainEqual(warning);
+});
+
+test("unrelated Kubernetes objects return at a revision each", async () => {
+  await using member = await started();
+  const { api, open } = member;
+  const keys = Array.from({ length: 150 }, (_, at) => `/custom/secrets/shop/${at}`);
+  for (const key of keys) await member.put(key);
+  await api.ok("DELETE", "/keys?prefix=/custom/");
+  const { path } = await open({ prefix: "/custom/" });
+  await api.run(`${path}/undelete`);
+  const listed = await api.ok<{ keys: { modRevision: string }[] }>("GET", "/keys?prefix=/custom/&limit=1000");
+  expect(new Set(listed.keys.map(({ modRevision }) => modRevision)).size).toBe(keys.length);
 });
 
 test("a prefix is needed if several API servers have the namespace, and a time if it is encrypted", async () => {

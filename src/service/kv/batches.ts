@@ -131,17 +131,16 @@ export async function inBatches<Item extends Omit<Write, "base">>(
 }
 
 /**
- * Applies the writes, and counts them in `tally`. `commit` runs a transaction and returns whether its conditions held.
- * If they did not, or if a lease is gone, the keys of that batch are written one by one. If `oversized` is given, it
- * collects the writes that are too large for a request of their own.
+ * Returns a function that applies one batch, and counts its writes in `tally`. `commit` runs a transaction and returns
+ * whether its conditions held. If they did not, or if a lease is gone, the keys of that batch are written one by one. If
+ * `oversized` is given, it collects the writes that are too large for a request of their own.
  */
-export function writeAll(
-  writes: Many<Write>,
+export function senderOf(
   commit: (txn: TxnRequest) => Promise<boolean>,
   tally: Tally,
   onProgress?: () => void,
   oversized?: Write[],
-): Promise<void> {
+): (batch: readonly Write[]) => Promise<void> {
   async function send(batch: readonly Write[]): Promise<void> {
     const outcome = await withinRate(() => commit(txnOf(batch))).catch((error: unknown) => {
       if (isRefused(error, "leaseNotFound")) return "expired" as const;
@@ -155,7 +154,12 @@ export function writeAll(
     else for (const write of batch) await send([write]);
     onProgress?.();
   }
-  return inBatches(writes, send);
+  return send;
+}
+
+/** Applies the writes in batches. The other parameters are those of {@link senderOf}. */
+export function writeAll(writes: Many<Write>, ...rest: Parameters<typeof senderOf>): Promise<void> {
+  return inBatches(writes, senderOf(...rest));
 }
 
 /**

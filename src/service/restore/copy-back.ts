@@ -5,16 +5,16 @@ import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import type { JobContext } from "../jobs";
-import { Tally, type Write, writeAll } from "../kv/batches";
+import { senderOf, Tally, type Write } from "../kv/batches";
 import type { KvService } from "../kv/kv";
 import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
-import { isLarge, putBytesOf, requireSpace, type Space } from "./quota-space";
+import { checkingSpace, isLarge, type Space } from "./quota-space";
 import { revertOf } from "./revert";
+import { writeBack } from "./write-back";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";
@@ -141,13 +141,15 @@ export async function copyBack(
   }
   const spaceBefore = parts.space();
   let writtenBytes = 0;
-  async function commit(txn: TxnRequest): Promise<boolean> {
-    const bytes = putBytesOf(txn);
-    writtenBytes += bytes;
-    if (bytes > 0 && isLarge(writtenBytes, spaceBefore)) requireSpace(bytes, parts.space());
-    return (await parts.kv.txnResponse(txn, call)).succeeded;
-  }
-  await writeAll(writes(), commit, tally);
+  const commit = checkingSpace(
+    async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded,
+    () => parts.space(),
+    (bytes) => {
+      writtenBytes += bytes;
+      return bytes > 0 && isLarge(writtenBytes, spaceBefore);
+    },
+  );
+  await writeBack(writes(), senderOf(commit, tally));
   return {
     written: tally.puts,
     deleted: tally.deletes,

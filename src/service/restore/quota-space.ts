@@ -39,7 +39,29 @@ export const putBytesOf = ({ success }: TxnRequest): number =>
     0,
   );
 
-export function requireSpace(batchBytes: number, space: Space | undefined): void {
+type Commit = (txn: TxnRequest) => Promise<boolean>;
+
+/** Returns a `commit` that first requires space for a transaction, if `needsCheck` is true for its size. */
+export function checkingSpace(
+  commit: Commit,
+  space: () => Space | undefined | Promise<Space | undefined>,
+  needsCheck: (bytes: number) => boolean,
+): Commit {
+  // The free space does not include the transactions that are in flight.
+  let inFlightBytes = 0;
+  return async (txn) => {
+    const bytes = putBytesOf(txn);
+    inFlightBytes += bytes;
+    try {
+      if (needsCheck(bytes)) requireSpace(inFlightBytes, await space());
+      return await commit(txn);
+    } finally {
+      inFlightBytes -= bytes;
+    }
+  };
+}
+
+function requireSpace(batchBytes: number, space: Space | undefined): void {
   if (space === undefined || batchBytes <= usableBytesOf(space)) return;
   throw new StoreError(
     GrpcCode.resourceExhausted,

@@ -104,7 +104,7 @@ export class Opener {
     const keys = await outdatedKeysOf(member.state, history, deletion, items);
     if (keys.length > 0)
       this.#warnings.push(
-        `${plural(keys.length, "key")} would return with an older value than the history has, such as ${shown(keys[0]!)}; ` +
+        `the history has a later version of ${plural(keys.length, "key")}, such as ${shown(keys[0]!)}, which this does not restore; ` +
           "to get the last value of such a key, undelete it by name first",
       );
   }

@@ -1,4 +1,4 @@
-/** Finds the keys that an undelete would create with an older value than the retained history has. */
+/** Finds the missing keys of a deletion of which the retained history has a later version. */
 import type { Revision } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import { isTransient } from "../../values/kubernetes/deletion-rules";

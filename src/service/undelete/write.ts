@@ -2,11 +2,12 @@
 import { fromBinaryString } from "../../base/bytes";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { stages } from "../../values/kubernetes/undelete-rules";
-import { type Tally, txnOf, type Write, writeAll } from "../kv/batches";
+import { senderOf, type Tally, txnOf, type Write } from "../kv/batches";
 import type { Version } from "./key-source";
 import type { UndeletePlan } from "./plan";
 import type { Present } from "./surroundings";
-import { isLarge, putBytesOf, requireSpace } from "../restore/quota-space";
+import { checkingSpace, isLarge } from "../restore/quota-space";
+import { writeBack } from "../restore/write-back";
 
 /**
  * How long API servers get to start serving a restored definition, and the garbage collector to see a restored owner.
@@ -35,15 +36,12 @@ export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: T
     for await (const { key, value, lease } of writer.read(keys))
       yield { key: fromBinaryString(key), value, lease, base: 0n };
   }
-  async function commit(txn: TxnRequest): Promise<boolean> {
-    if (isLarge(plan.bytes, plan.space)) requireSpace(putBytesOf(txn), await writer.space());
-    return writer.commit(txn);
-  }
+  const commit = checkingSpace(writer.commit, writer.space, () => isLarge(plan.bytes, plan.space));
   let previous: number | undefined;
   for (const [stage, keys] of plan.stages.entries()) {
     if (keys.length === 0) continue;
     await pause(pauseMsBetween(previous, stage), writer);
-    await writeAll(writesOf(keys), commit, tally, writer.progress, writer.oversized);
+    await writeBack(writesOf(keys), senderOf(commit, tally, writer.progress, writer.oversized));
     previous = stage;
   }
 }

@@ -38,6 +38,8 @@ export const isKeyOfNamespace = (key: string, name: string): boolean =>
 
 export const volumeKey = (prefix: string, name: string): string => `${prefix}persistentvolumes/${name}`;
 
+export const mayBeVolumeKey = (key: string): boolean => key.includes("/persistentvolumes/");
+
 export const claimKey = (prefix: string, namespace: string, name: string): string =>
   `${prefix}persistentvolumeclaims/${namespace}/${name}`;
 

@@ -1,0 +1,53 @@
+/**
+ * Writes recovered keys into a store that Kubernetes may be watching. An API server expects one object per revision: a
+ * watcher that it has dropped resumes after the revision of its last event, and never sees the rest of that revision.
+ */
+import { toBinaryString } from "../../base/bytes";
+import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
+import { storedObjectOf } from "../../values/kubernetes/stored-object";
+import { inBatches, type Write } from "../kv/batches";
+
+type Send = (batch: readonly Write[]) => Promise<void>;
+
+/** Passes the writes to `send` in batches, in which unrelated Kubernetes objects are never together. */
+export function writeBack(writes: Iterable<Write> | AsyncIterable<Write>, send: Send): Promise<void> {
+  return inBatches(writes, async (batch) => {
+    if (!batch.some(isOfKubernetes)) return send(batch);
+    const { others = [], volumes = [] } = Object.groupBy(batch, ({ key }) =>
+      mayBeVolumeKey(toBinaryString(key)) ? "volumes" : "others",
+    );
+    await sendConcurrently(familiesOf(others), send);
+    // Kubernetes erases a volume that lacks its claim, and the claim's write may have failed.
+    await sendConcurrently(familiesOf(volumes), send);
+  });
+}
+
+/** A delete has no value, so it is recognized only under the default prefix. */
+function isOfKubernetes({ key, value }: Write): boolean {
+  const name = toBinaryString(key);
+  return name.startsWith("/registry/") || (value !== undefined && storedObjectOf(name, value) !== undefined);
+}
+
+/**
+ * Groups each object with the dependents that follow it. These must stay in one transaction: the garbage collector
+ * deletes a dependent that comes too early, and a controller creates its own if it comes too late.
+ */
+function familiesOf(writes: readonly Write[]): Write[][] {
+  const families: Write[][] = [];
+  const familyByUid = new Map<string, Write[]>();
+  for (const write of writes) {
+    const object = write.value && storedObjectOf(toBinaryString(write.key), write.value);
+    const family =
+      object?.owners.map(({ uid }) => familyByUid.get(uid)).find((one) => one !== undefined) ?? [];
+    if (family.length === 0) families.push(family);
+    family.push(write);
+    if (object !== undefined && !object.isEncrypted) familyByUid.set(object.uid, family);
+  }
+  return families;
+}
+
+/** Concurrent transactions share a sync. A failure is reported only when all have finished, so that the count is final. */
+async function sendConcurrently(families: readonly Write[][], send: Send): Promise<void> {
+  const results = await Promise.allSettled(families.map((family) => inBatches(family, send)));
+  for (const result of results) if (result.status === "rejected") throw result.reason;
+}
