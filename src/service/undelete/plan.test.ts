@@ -257,6 +257,7 @@ test("a deletion that is still running is rejected", async () => {
   ]);
   store.putObject(replicaSet, { owner: deployment, isTerminating: true });
   expect(await rejectionOf(false)).toContain(`still deleting ${replicaSet}`);
+  expect(await rejectionOf(false)).toContain("set their reclaim policy to Retain");
   store.remove(replicaSet);
   store.putObject(inShop("pods"), { owner: replicaSet, isTerminating: true });
   expect(await rejectionOf(true)).toBeUndefined();

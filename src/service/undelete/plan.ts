@@ -119,7 +119,8 @@ async function arrange(
 }
 
 export const stillRunningText = (key: string): string =>
-  `Kubernetes is still deleting ${shown(key)}, and would delete the restored objects again; wait until it is gone, then try again`;
+  `Kubernetes is still deleting ${shown(key)}, and would delete the restored objects again; wait until it is gone, then try again; ` +
+  "to keep the data of any affected volumes, set their reclaim policy to Retain now";
 
 /** A lock that returned without its lease would be held forever. In Kubernetes, only events and locks have leases. */
 function withoutLease({ object }: Item): Outcome {
