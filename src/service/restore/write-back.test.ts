@@ -20,7 +20,7 @@ async function batchesOf(writes: readonly Write[]): Promise<string[][]> {
 test("only the keys of Kubernetes get a transaction each", async () => {
   const plain = ["app/a", "app/b"];
   expect(await batchesOf(plain.map(deletion))).toEqual([plain]);
-  const secrets = ["a", "b"].map((name) => `/registry/secrets/shop/${name}`);
+  const secrets = ["a", "b"].map((name) => `/custom/secrets/shop/${name}`);
   expect(await batchesOf(secrets.map(deletion))).toEqual(secrets.map((key) => [key]));
 });
 

@@ -22,10 +22,10 @@ export function writeBack(writes: Iterable<Write> | AsyncIterable<Write>, send: 
   });
 }
 
-/** A delete has no value, so it is recognized only under the default prefix. */
+/** A delete has no value to inspect. Every `--etcd-prefix` starts with a slash, so any such key may be an object. */
 function isOfKubernetes({ key, value }: Write): boolean {
   const name = toBinaryString(key);
-  return name.startsWith("/registry/") || (value !== undefined && storedObjectOf(name, value) !== undefined);
+  return value === undefined ? name.startsWith("/") : storedObjectOf(name, value) !== undefined;
 }
 
 /**
