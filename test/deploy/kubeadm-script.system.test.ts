@@ -20,7 +20,7 @@ test("ShellCheck accepts the script", () => {
 });
 
 test("Ctrl-C ends the script, even if the program that it interrupts exits normally", () => {
-  // The help is printed by cat. This replacement behaves like a program that handles the signal, or that is just finishing.
+  // The script prints its help with cat. This fake cat exits normally despite SIGINT, which makes bash without a trap continue.
   const programs = scratchDir("programs");
   writeFileSync(join(programs, "cat"), "#!/bin/sh\nsleep 0.2\nkill -s INT $PPID\nsleep 0.2\n", {
     mode: 0o755,

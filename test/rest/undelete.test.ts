@@ -166,13 +166,13 @@ test("if the start of a namespace's deletion is compacted, the messages lead to 
   await member.compact();
   for (const one of [key, namespace]) await member.remove(one);
   expect(await failureOf(open({ namespace: "shop" }))).toContain(
-    "a deletion that began earlier is not found, even if it ended later",
+    "deletions that started before the searched period cannot be found",
   );
   await member.put(namespace, { uid: "second" });
   expect((await open({ key })).create).toEqual([{ key }]);
   await member.remove(namespace);
   expect((await open({ key })).skipped).toEqual([
-    { key, text: expect.stringContaining("or create it again") },
+    { key, text: expect.stringContaining("or recreate the namespace") },
   ]);
 });
 
@@ -187,7 +187,7 @@ test("the preview of an older row says that it also undoes later deletions", asy
   expect(deletions[1]).toMatchObject({ prefix: "app/", keys: 2, latest: false });
   expect(await open({ prefix: "app/", at: deletions[1]!.revision })).toMatchObject({
     counts: { create: 4 },
-    warnings: [expect.stringContaining("later deletions are undone too")],
+    warnings: [expect.stringContaining("including keys that were deleted later")],
   });
 });
 
@@ -195,7 +195,9 @@ test("the preview warns if the history has a later version than the one that ret
   await using member = await started();
   const { api, open, put, remove } = member;
   const [key, other] = ["/registry/configmaps/shop/web", "/registry/configmaps/shop/other"];
-  const warning = expect.stringMatching(/a later version of 1 key.*configmaps\/shop\/web/);
+  const warning = expect.stringMatching(
+    /a newer version exists in the history for 1 key.*configmaps\/shop\/web/,
+  );
   await member.createShop();
   // Controllers update objects while their namespace is being deleted.
   await put("/registry/namespaces/shop", { isTerminating: true });
@@ -210,7 +212,7 @@ test("the preview warns if the history has a later version than the one that ret
   expect((await open({ namespace: "shop" })).warnings).toEqual([warning]);
   expect((await open({ key })).warnings).toEqual([]);
 
-  // Under a prefix, the key changes between two deletes of one deletion.
+  // The two deletes count as one deletion of the prefix, and the key is updated between them.
   for (const one of [key, other]) await put(one);
   await remove(other);
   await put(key, { spec: { changed: 2 } });

@@ -136,8 +136,8 @@ export class ForeignPeers {
       return notChecked(conditionName, "The peers have not been checked yet.");
     if (this.#foreign.length > 0) {
       const labels = [...this.#namesByLabel()];
-      // The usual advice, to empty the data directory, is unsafe for a machine that has a member's name. Once empty, it
-      // would replace that member the next time the member is down.
+      // Do not advise emptying the data directory of a machine that has the same name as a member. The empty machine
+      // would replace that member during its next outage.
       const namesakes = labels.filter(([label, name]) => label !== name);
       const first = namesakes.map(
         ([label, name]) => `If ${label} is a copy of ${name}, or a machine that it has left, only stop it. `,

@@ -42,7 +42,7 @@ export class StandbyEngine {
   #sourceRevision: Revision = 0;
   /** Why only a snapshot can continue, if a watch has shown that. Another watch would fail in the same way. */
   #watchFailure: string | undefined;
-  /** Watches start after this revision, because the source has skipped some earlier ones, as `--bump-revision` does. */
+  /** Watches must start after this revision, because the source's history has a gap before it, for example from `--bump-revision`. */
   #repeatFloor: Revision = 0;
   /** Why the last copy failed. The status repeats this while the next one is delayed. */
   #copyFailure: string | undefined;

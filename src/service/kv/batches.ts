@@ -131,9 +131,10 @@ export async function inBatches<Item extends Omit<Write, "base">>(
 }
 
 /**
- * Returns a function that applies one batch, and counts its writes in `tally`. `commit` runs a transaction and returns
- * whether its conditions held. If they did not, or if a lease is gone, the keys of that batch are written one by one. If
- * `oversized` is given, it collects the writes that are too large for a request of their own.
+ * Returns a function that applies one batch of writes and counts them in `tally`.
+ *
+ * `commit` runs a transaction and returns whether its comparisons succeeded. If they failed, or a lease has expired, the
+ * batch is retried key by key. A write that exceeds the request size limit is added to `oversized`, if that is provided.
  */
 export function senderOf(
   commit: (txn: TxnRequest) => Promise<boolean>,

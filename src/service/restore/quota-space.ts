@@ -41,13 +41,13 @@ export const putBytesOf = ({ success }: TxnRequest): number =>
 
 type Commit = (txn: TxnRequest) => Promise<boolean>;
 
-/** Returns a `commit` that first requires space for a transaction, if `needsCheck` is true for its size. */
+/** Wraps `commit` with a check of the database quota. `needsCheck` gets the transaction's size, and can skip the check. */
 export function checkingSpace(
   commit: Commit,
   space: () => Space | undefined | Promise<Space | undefined>,
   needsCheck: (bytes: number) => boolean,
 ): Commit {
-  // The free space does not include the transactions that are in flight.
+  // Concurrent transactions are not yet reflected in the reported free space, so they are counted here.
   let inFlightBytes = 0;
   return async (txn) => {
     const bytes = putBytesOf(txn);

@@ -1,6 +1,6 @@
 /**
- * Writes recovered keys into a store that Kubernetes may be watching. An API server expects one object per revision: a
- * watcher that it has dropped resumes after the revision of its last event, and never sees the rest of that revision.
+ * Writes recovered keys into a store that Kubernetes may be watching. Kubernetes assumes one object per revision: an
+ * interrupted watch resumes after the revision of its last event, and misses any remaining events of that revision.
  */
 import { toBinaryString } from "../../base/bytes";
 import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
@@ -9,7 +9,7 @@ import { inBatches, type Write } from "../kv/batches";
 
 type Send = (batch: readonly Write[]) => Promise<void>;
 
-/** Passes the writes to `send` in batches, in which unrelated Kubernetes objects are never together. */
+/** Passes the writes to `send` in batches. Unrelated Kubernetes objects are sent in separate batches. */
 export function writeBack(writes: Iterable<Write> | AsyncIterable<Write>, send: Send): Promise<void> {
   return inBatches(writes, async (batch) => {
     if (!batch.some(isOfKubernetes)) return send(batch);
@@ -17,7 +17,7 @@ export function writeBack(writes: Iterable<Write> | AsyncIterable<Write>, send: 
       mayBeVolumeKey(toBinaryString(key)) ? "volumes" : "others",
     );
     await sendConcurrently(familiesOf(others), send);
-    // Kubernetes erases a volume that lacks its claim, and the claim's write may have failed.
+    // Write volumes only after their claims have been committed, because Kubernetes can erase a volume whose claim is missing.
     await sendConcurrently(familiesOf(volumes), send);
   });
 }
@@ -46,7 +46,7 @@ function familiesOf(writes: readonly Write[]): Write[][] {
   return families;
 }
 
-/** Concurrent transactions share a sync. A failure is reported only when all have finished, so that the count is final. */
+/** Sends concurrently so that the transactions share an fsync. Waits for all before throwing, so that the tally is complete. */
 async function sendConcurrently(families: readonly Write[][], send: Send): Promise<void> {
   const results = await Promise.allSettled(families.map((family) => inBatches(family, send)));
   for (const result of results) if (result.status === "rejected") throw result.reason;

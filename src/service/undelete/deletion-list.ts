@@ -94,7 +94,7 @@ async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Re
   const caused = new Map<Removal, number>();
   const roots = new Map<Removal, Removal>();
   const latestByUid = new Map<string, Removal>();
-  // An undelete brings a UID back, so a deleted owner explains only the removal of what existed before.
+  // An undelete preserves UIDs. Attribute a removal to a deleted owner only if the object was created before that deletion.
   const ownerOf = ({ object, createdBy }: Removal): Removal | undefined =>
     object?.owners
       .map(({ uid }) => latestByUid.get(uid))
@@ -127,7 +127,7 @@ function seriesNameOf(removal: Removal): string {
   return `${writerNameOf(removal)} ${prefix.slice(0, prefix.indexOf("/", 1) + 1)}`;
 }
 
-/** Such a removal is listed only as part of a larger deletion. */
+/** Routine removals get no row of their own, but are counted as part of a larger deletion. */
 const isRoutine = ({ object }: Removal): boolean => object !== undefined && isPruned(object);
 
 async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): AsyncGenerator<Group> {

@@ -39,8 +39,8 @@ export interface OpenerParts extends SearchParts {
 }
 
 const chosenPointWarning =
-  "all missing keys return as they were at the chosen point, so later deletions are undone too; their later changes, " +
-  "and keys that were created after that point, do not return";
+  "all missing keys are restored as they were at the chosen point, including keys that were deleted later; " +
+  "writes after that point are not restored";
 
 const notFound = (text: string): StoreError => new StoreError(GrpcCode.notFound, text);
 
@@ -104,8 +104,8 @@ export class Opener {
     const keys = await outdatedKeysOf(member.state, history, deletion, items);
     if (keys.length > 0)
       this.#warnings.push(
-        `the history has a later version of ${plural(keys.length, "key")}, such as ${shown(keys[0]!)}, which this does not restore; ` +
-          "to get the last value of such a key, undelete it by name first",
+        `a newer version exists in the history for ${plural(keys.length, "key")}, such as ${shown(keys[0]!)}; ` +
+          "to restore the newer version, undelete the key by name first",
       );
   }
 

@@ -1,4 +1,4 @@
-/** Finds the missing keys of a deletion of which the retained history has a later version. */
+/** Finds keys for which an undelete would restore an older version than the newest one in the history. */
 import type { Revision } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import { isTransient } from "../../values/kubernetes/deletion-rules";
@@ -20,14 +20,14 @@ export async function outdatedKeysOf(
     const isMissing = state.store.index.find(key)?.live !== true;
     if (!isMissing || isContext || (object !== undefined && isTransient(object))) continue;
     const newer = await lastIntactVersionAfter(state, history, key, revision);
-    // Controllers update contents and dependents during a deletion, and undoing that is wanted. So those count only if
-    // they were created again, as by an earlier undelete.
+    // While Kubernetes deletes a namespace or an owner, controllers keep updating the affected objects. Those updates
+    // should be undone, so such an object is reported only if it was recreated, for example by an earlier undelete.
     if (newer !== undefined && (newer.create > revision || isOwnKey(target, key))) outdated.push(key);
   }
   return outdated;
 }
 
-/** The key's last version before its deletion began, if that was written after revision `after`. */
+/** Returns the newest version after revision `after` that is neither a tombstone nor terminating. */
 async function lastIntactVersionAfter(
   state: StateMachine,
   history: RetainedHistory,
@@ -35,7 +35,7 @@ async function lastIntactVersionAfter(
   after: Revision,
 ): Promise<{ readonly create: Revision } | undefined> {
   for (let until = history.newest; until > after; await history.pace()) {
-    // An entry is stale after a pause.
+    // Look up the entry again in each iteration, because writes and compaction can change it while we yield.
     const entry = state.store.index.find(key);
     const at = (entry?.retainedUpTo(until) ?? 0) - 1;
     if (entry === undefined || at < 0 || entry.mainOf(at) <= after) return undefined;

@@ -145,7 +145,7 @@ test("an object is skipped if its owner or its namespace would still be missing"
   expect(await reasonFor(replicaSet)).toBe(`its owner ${deployment} does not exist`);
   store.remove(namespace);
   expect(await reasonFor(deployment)).toBe(
-    "its namespace shop does not exist; undelete it first, or create it again if its deletion is not found",
+    "its namespace shop does not exist; undelete or recreate the namespace first",
   );
 });
 
@@ -156,7 +156,9 @@ test("a claim that a scale-down has given to its pod is named, with the way to g
   for (const key of [claim, pod]) store.remove(key);
   expect(await store.plan({ kind: "key", name: claim })).toMatchObject({
     leftOut: 0,
-    skipped: [{ key: claim, text: expect.stringContaining("specify a time before it had that owner") }],
+    skipped: [
+      { key: claim, text: expect.stringContaining("specify a time before the owner reference was added") },
+    ],
   });
 });
 

@@ -120,10 +120,10 @@ export class Search {
     ].filter((place) => place !== undefined);
     const hasReachedSince = ((backups ?? history)?.timeMs ?? Infinity) <= this.#earliestMs;
     const hints = [
-      // Kubernetes can take minutes to delete an object, so the user may see its tombstone in the history.
+      // Kubernetes can take minutes to delete an object. The history may show the final delete, but not the start.
       target.kind !== "prefix" &&
         history?.revision !== 1 &&
-        "a deletion that began earlier is not found, even if it ended later",
+        "deletions that started before the searched period cannot be found",
       history?.revision !== 1 && destination === undefined && "no backups are scheduled",
       destination !== undefined &&
         (hasReachedSince

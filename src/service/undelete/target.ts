@@ -12,9 +12,9 @@ export type Target = DeletionTarget;
 /** How far back the backups are searched by default. */
 export const defaultSinceMs = 2 * 86_400_000;
 
-/** What the list of deletions omits, as the command, the API and the console say it. */
+/** Shared by the CLI, the REST API and the console, so that they describe the list of deletions consistently. */
 export const omittedText =
-  "Routine deletions are omitted, such as those of events, expired leases, and the pods, ReplicaSets and Jobs that have a controller.";
+  "Routine deletions are not listed, such as events, expired leases, and controller-managed pods, ReplicaSets and Jobs.";
 
 export const shown = (name: string): string => plainLine(fromBinaryString(name));
 

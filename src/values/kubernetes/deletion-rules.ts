@@ -14,7 +14,7 @@ const transientTypes = new Set([
   "VolumeAttachment.storage.k8s.io",
 ]);
 
-/** A workload's controller keeps only the last few of these. */
+/** Workload controllers delete old objects of these kinds to enforce their history limits. */
 const prunedTypes = new Set(["ReplicaSet.apps", "ControllerRevision.apps", "Job.batch"]);
 
 export const hasController = ({ owners }: StoredObject): boolean => owners.some((one) => one.isController);
@@ -27,8 +27,8 @@ export function isTransient(object: StoredObject): boolean {
 }
 
 /**
- * Whether the deletion of this object is routine, unless it is part of a larger one. A controller alone is no sign of
- * that: namespaces and volume claims can have one too.
+ * Whether a controller routinely deletes objects like this one. The kind must be checked too, because namespaces and
+ * volume claims can also have a controller.
  */
 export const isPruned = (object: StoredObject): boolean =>
   prunedTypes.has(object.type) && hasController(object);

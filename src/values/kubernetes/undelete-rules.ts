@@ -151,8 +151,9 @@ function isRecreatedByController({ key, object }: Described, around: Surrounding
   return serviceKey !== undefined && around.before(serviceKey)?.details?.hasSelector === true;
 }
 
-/** To delete a claim in a scale-down, a StatefulSet makes the claim's pod its owner. */
-const earlierOwnerAdvice = "specify a time before it had that owner, such as before a scale-down";
+/** On scale-down, a StatefulSet adds an owner reference from a claim to its pod, so that the claim is garbage collected. */
+const earlierOwnerAdvice =
+  "specify a time before the owner reference was added, for example before a scale-down";
 
 /** The garbage collector deletes an object once all its owners are gone. An unknown owner may be an encrypted one. */
 function outcomeByOwners(item: Described, around: Surroundings): Outcome | undefined {
@@ -163,11 +164,11 @@ function outcomeByOwners(item: Described, around: Surroundings): Outcome | undef
   );
   if (lost.length === 0 || lost.length < owners.length) return undefined;
   const recreated = lost.find((owner) => isRecreatedByController(owner, around));
-  // If the owner is not part of the deletion, the user has asked for this very object, and must learn why it does not return.
+  // The owner is not among the selected keys, so the user asked for this object explicitly. Report why it is not restored.
   if (recreated?.isContext === true)
     return {
       kind: "skipped",
-      reason: `its owner ${shown(recreated.key)} cannot return; ${earlierOwnerAdvice}`,
+      reason: `its owner ${shown(recreated.key)} is managed by a controller and is not restored; ${earlierOwnerAdvice}`,
     };
   if (recreated !== undefined) return { kind: "left-out" };
   const { key } = lost[0]!;
@@ -184,7 +185,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   if (namespace !== undefined && !willExist(namespace, around))
     return {
       kind: "skipped",
-      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete it first, or create it again if its deletion is not found`,
+      reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete or recreate the namespace first`,
     };
   const skipReason = readabilityOf(item, around).skipReason ?? claimProblemOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
@@ -253,7 +254,7 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
       "its node port works at once, but a Service that is created in the next few minutes could take it",
     readabilityOf(item, around).caution,
     hasOnlyUnknownOwners(item, around) &&
-      `its owner ${shown(item.object!.owners[0]!.name)} was not found; if that is gone, the garbage collector deletes this object again, so undelete the owner, or ${earlierOwnerAdvice}`,
+      `its owner ${shown(item.object!.owners[0]!.name)} was not found, so the garbage collector may delete this object again; undelete the owner, or ${earlierOwnerAdvice}`,
     namesOwnerInOtherVersion(item, around) &&
       "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => typeof text === "string");

@@ -1,4 +1,4 @@
-/** To delete a claim in a scale-down, a StatefulSet hands it to its pod, which an undelete never brings back. */
+/** On scale-down, a StatefulSet makes each pod the owner of its claim. An undelete does not restore those pods. */
 import { expect, test } from "bun:test";
 import { Stage } from "../../../compat/migration/support";
 import { startKeelson } from "../../../tools/server";
@@ -45,7 +45,7 @@ test("the claims of a scale-down are listed, and the preview's advice brings the
   expect(await undelete.list()).toMatchObject([{ prefix, keys: 2 }]);
   const { skipped, cautions, counts } = await undelete.preview(["--prefix", prefix]);
   expect(counts.leftOut).toBe(0);
-  // Which of the two a claim gets depends on whether its pod was gone when the first claim's deletion began.
+  // A claim is skipped if its pod still existed at the restored revision. Otherwise it gets a caution.
   const advised = [...skipped, ...cautions].filter(({ text }) => text.includes("before a scale-down"));
   expect(advised).toHaveLength(2);
 
