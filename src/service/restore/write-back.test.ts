@@ -37,6 +37,14 @@ test("dependents stay in the transaction of their owner", async () => {
   expect(await batchesOf(writes)).toEqual([[deployment, replicaSet, map], [secret]]);
 });
 
+test("a dependent that precedes its owner stays in its transaction, but siblings without their owner do not", async () => {
+  const owner = "/registry/deployments/shop/web";
+  const maps = ["a", "b"].map((name) => `/registry/configmaps/shop/${name}`);
+  const dependents = maps.map((key) => put(key, { owner }));
+  expect(await batchesOf([...dependents, put(owner)])).toEqual([[...maps, owner]]);
+  expect(await batchesOf(dependents)).toEqual(maps.map((key) => [key]));
+});
+
 test("if the write of a claim fails, the writes in flight finish, and its volume is not written", async () => {
   const [claim, volume, secret] = [
     "persistentvolumeclaims/shop/data",

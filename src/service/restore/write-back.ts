@@ -29,21 +29,21 @@ function isOfKubernetes({ key, value }: Write): boolean {
 }
 
 /**
- * Groups each object with the dependents that follow it. These must stay in one transaction: the garbage collector
- * deletes a dependent that comes too early, and a controller creates its own if it comes too late.
+ * Groups the objects of a batch that are connected by owner references. Each group gets one transaction, because the
+ * garbage collector deletes a dependent that arrives before its owner, and a controller replaces one that arrives late.
  */
 function familiesOf(writes: readonly Write[]): Write[][] {
-  const families: Write[][] = [];
-  const familyByUid = new Map<string, Write[]>();
-  for (const write of writes) {
-    const object = write.value && storedObjectOf(toBinaryString(write.key), write.value);
-    const family =
-      object?.owners.map(({ uid }) => familyByUid.get(uid)).find((one) => one !== undefined) ?? [];
-    if (family.length === 0) families.push(family);
-    family.push(write);
-    if (object !== undefined && !object.isEncrypted) familyByUid.set(object.uid, family);
-  }
-  return families;
+  const objects = writes.map(({ key, value }) => value && storedObjectOf(toBinaryString(key), value));
+  const indexByUid = new Map(objects.map((object, at) => [object?.uid, at]));
+  let familyIds = writes.map((_, at) => at);
+  for (const [at, object] of objects.entries())
+    for (const { uid } of object?.owners ?? []) {
+      const ownerAt = indexByUid.get(uid);
+      if (ownerAt === undefined) continue;
+      const [merged, kept] = [familyIds[at]!, familyIds[ownerAt]!];
+      familyIds = familyIds.map((id) => (id === merged ? kept : id));
+    }
+  return [...Map.groupBy(writes, (_, at) => familyIds[at]).values()];
 }
 
 /** Sends concurrently so that the transactions share an fsync. Waits for all before throwing, so that the tally is complete. */
