@@ -234,3 +234,45 @@ test("a restore of keys stops before it exceeds the database quota", async () =>
     );
   await client.put({ unrelated: "1" });
 });
+
+/** A store with 14,000 tiny keys under t/, which are saved in a snapshot if `areSaved`, and a quota that is almost used up. */
+async function storeWithTinyKeys(areSaved: boolean) {
+  const small = await startKeelson({ flags: ["--unsafe-no-fsync", "--quota-backend-bytes=4000000"] });
+  const client = new RestoreClient(small.url);
+  await client.put({ first: "1" });
+  if (!areSaved) await client.run("/snapshots");
+  for (let from = 0; from < 14_000; from += 100) {
+    const keys = Array.from({ length: 100 }, (_, at) => `t/${(from + at).toString(36)}`);
+    await client.ok("POST", "/txn", { then: keys.map((key) => ({ put: { key, value: "" } })) });
+  }
+  if (areSaved) {
+    await client.run("/snapshots");
+    await client.ok("DELETE", "/keys?prefix=t/");
+  }
+  const fill = () => client.send("PUT", "/kv/filler", new Blob([randomBytes(50_000)]));
+  while (Number((await client.ok("GET", "/status"))["databaseBytesInUse"]) < 3_700_000) await fill();
+  const preview = await client.open();
+  return {
+    client,
+    fill,
+    restore: () => client.run(`${preview}/copy`, { prefix: "t/", deleteAdded: true }),
+    [Symbol.asyncDispose]: async () => void (await small.stop()),
+  };
+}
+
+test.each(["puts", "deletes"])("the %s of tiny keys count against the database quota", async (kind) => {
+  await using store = await storeWithTinyKeys(kind === "puts");
+  expect(await failureOf(store.restore())).toContain("increase --quota-backend-bytes first");
+  await store.client.put({ unrelated: "1" });
+});
+
+test("during the NOSPACE alarm, a restore can still delete keys", async () => {
+  await using store = await storeWithTinyKeys(false);
+  await until("the store is full", async () => !(await store.fill()).ok);
+  await until("the alarm is raised", async () =>
+    JSON.stringify(await store.client.ok("GET", "/alarms"))
+      .toUpperCase()
+      .includes("NOSPACE"),
+  );
+  expect(await store.restore()).toMatchObject({ deleted: 14_000 });
+});

@@ -5,6 +5,7 @@ import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { withoutLeaseWarning } from "../../service/restore/revert";
+import { skippedDependentsText } from "../../service/restore/wording";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -177,8 +178,8 @@ class Session {
       ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
       checkWith: "--dry-run",
     });
-    const { written, deleted, expired, conflicts, firstConflicts } = copied;
-    const skipped = expired + conflicts;
+    const { written, deleted, expired, conflicts, firstConflicts, dependents = 0 } = copied;
+    const skipped = expired + conflicts + dependents;
     this.#report(plan, copied, [
       `${skipped === 0 ? `Restored ${scopeText(scope)}` : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
       ...undoLines(plan, copied),
@@ -195,6 +196,7 @@ class Session {
           `skipped ${plural(conflicts, "key")} modified after the comparison, such as ${firstConflicts[0]}`,
         ),
       );
+    if (dependents > 0) say(`skipped ${skippedDependentsText(dependents)}`);
     return skipped > 0 ? skippedExitCode : 0;
   }
 

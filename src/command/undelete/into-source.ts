@@ -6,7 +6,7 @@ import type { RestClient } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { Tally, type Write } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
-import { planUndelete, type UndeletePlan } from "../../service/undelete/plan";
+import { planUndelete, type Remark, type UndeletePlan } from "../../service/undelete/plan";
 import { planReportOf, resultOf, type UndeleteResult } from "../../service/undelete/report";
 import { createdKeysOf, writePlan } from "../../service/undelete/write";
 import { Failure } from "../framework/failure";
@@ -63,8 +63,9 @@ export class IntoSource implements Destination {
     const interrupt = (signal: NodeJS.Signals): void => void (exitCode = 128 + constants.signals[signal]);
     // A second signal ends the process at once.
     for (const signal of signals) process.once(signal, interrupt);
+    let withheld: readonly Remark[];
     try {
-      await this.#withProgress((report) =>
+      withheld = await this.#withProgress((report) =>
         writePlan(
           plan,
           {
@@ -88,7 +89,7 @@ export class IntoSource implements Destination {
       for (const signal of signals) process.off(signal, interrupt);
     }
     const tooLarge = oversized.map(({ key }) => ({ key: toBinaryString(key), text: oversizedText }));
-    return resultOf({ ...plan, skipped: [...tooLarge, ...plan.skipped] }, survivors, tally);
+    return resultOf(plan, survivors, tally, [...tooLarge, ...withheld]);
   }
 
   /** Checks and plans again, because the user may have read the preview for a long time. */

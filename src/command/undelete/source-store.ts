@@ -15,7 +15,7 @@ import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { inBatches, withinRate } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
 import type { Present } from "../../service/undelete/surroundings";
-import { putBytesOf, type Space } from "../../service/restore/quota-space";
+import { growthBytesOf, type Space } from "../../service/restore/quota-space";
 import { Failure } from "../framework/failure";
 import { safe } from "../inspect/screen";
 
@@ -99,7 +99,7 @@ export class SourceStore implements Present, Disposable {
 
   async commit(txn: TxnRequest): Promise<boolean> {
     const { succeeded } = await this.call("txn", txn);
-    this.#recentWrites.push({ atMs: performance.now(), bytes: putBytesOf(txn) });
+    this.#recentWrites.push({ atMs: performance.now(), bytes: growthBytesOf(txn) });
     return succeeded;
   }
 

@@ -74,7 +74,7 @@ const PlanShape = named("UndeletePlan", {
     cautions: field.integer("Remarks on keys that would not be as before."),
   }),
   create: Type.Array(named("UndeletedKey", keyProperties), {
-    description: "The first keys, in the order of the writes.",
+    description: "The first keys, in the approximate order of the writes.",
   }),
   skipped: Type.Array(RemarkShape, { description: "The first 1,000 skipped keys, with the reasons." }),
   cautions: Type.Array(RemarkShape, {

@@ -9,8 +9,8 @@ import { messageOf, type RefusalName, refusals } from "../../base/errors";
 import { Compare_CompareTarget, type TxnRequest, TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 
 /** Limits for one transaction, within the defaults of --max-txn-ops and --max-request-bytes. */
-const batchKeysMax = 64;
-const batchBytesMax = 512 * 1024;
+export const batchKeysMax = 64;
+export const batchBytesMax = 512 * 1024;
 /** A longer wait is split up, so that a canceled job ends soon. */
 const waitMsMax = 1_000;
 const namedKeysMax = 20;
@@ -26,7 +26,7 @@ export interface Write {
   readonly source?: { readonly key: Uint8Array; readonly base: bigint };
 }
 
-type Many<Item> = Iterable<Item> | AsyncIterable<Item>;
+export type Many<Item> = Iterable<Item> | AsyncIterable<Item>;
 
 /** Counts the keys that were written or skipped. */
 export class Tally {
@@ -130,6 +130,14 @@ export async function inBatches<Item extends Omit<Write, "base">>(
   await sendAll(items);
 }
 
+/** Lets a write depend on the outcome of earlier ones. */
+interface WriteGuard {
+  /** Asked before each attempt, in the order of the writes. A write that is not admitted is dropped, and not counted. */
+  admits(write: Write): Promise<boolean>;
+  /** Called for a write that the store has not applied. */
+  onSkip(write: Write): void;
+}
+
 /**
  * Returns a function that applies one batch of writes and counts them in `tally`.
  *
@@ -141,13 +149,18 @@ export function senderOf(
   tally: Tally,
   onProgress?: () => void,
   oversized?: Write[],
+  guard?: WriteGuard,
 ): (batch: readonly Write[]) => Promise<void> {
-  async function send(batch: readonly Write[]): Promise<void> {
+  async function send(writes: readonly Write[]): Promise<void> {
+    const batch: Write[] = [];
+    for (const write of writes) if (guard === undefined || (await guard.admits(write))) batch.push(write);
+    if (batch.length === 0) return;
     const outcome = await withinRate(() => commit(txnOf(batch))).catch((error: unknown) => {
       if (isRefused(error, "leaseNotFound")) return "expired" as const;
       if (oversized !== undefined && batch.length === 1 && isTooLarge(error)) return "oversized" as const;
       throw error;
     });
+    if (outcome !== true && batch.length === 1) guard?.onSkip(batch[0]!);
     if (outcome === "oversized") oversized!.push(...batch);
     else if (outcome === true)
       for (const { value } of batch) tally[value === undefined ? "deletes" : "puts"]++;

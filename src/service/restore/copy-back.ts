@@ -1,20 +1,27 @@
 /** Copies keys from a snapshot into the running store. Uses ordinary transactions, with the caller's permissions. */
-import { fromBinary } from "@bufbuild/protobuf";
+import { create, fromBinary } from "@bufbuild/protobuf";
+import { pacer } from "../../api/pacer";
 import { PlainCall } from "../../api/plain-call";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
+import { type RangeResponse, TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
+import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
+import { detailsOf } from "../../values/kubernetes/object-details";
+import { storedObjectOf } from "../../values/kubernetes/stored-object";
 import type { JobContext } from "../jobs";
-import { senderOf, Tally, type Write } from "../kv/batches";
+import { Tally, type Write } from "../kv/batches";
 import type { KvService } from "../kv/kv";
+import { snapshotSource, versionsOf } from "../undelete/key-source";
+import { Dependencies } from "./dependencies";
 import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
-import { checkingSpace, isLarge, type Space } from "./quota-space";
-import { revertOf } from "./revert";
-import { writeBack } from "./write-back";
+import { checkingSpace, type Commit, isLarge, type Space } from "./quota-space";
+import { type Revert, revertOf } from "./revert";
+import { WriteBack } from "./write-back";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";
@@ -37,6 +44,8 @@ export interface Copied {
   withoutLease?: true;
   conflicts: number;
   readonly firstConflicts: string[];
+  /** How many Kubernetes objects were skipped because their owner or claim was. Omitted if there are none. */
+  dependents?: number;
 }
 
 export interface CopyResult extends Copied {
@@ -56,6 +65,24 @@ interface CopyParts {
   readonly hasLease: (id: LeaseId) => boolean;
 }
 
+interface QuotaParts {
+  readonly space: () => Space | undefined;
+  readonly hasSpaceAlarm: () => boolean;
+}
+
+interface Differing {
+  /** The key as a binary string. */
+  readonly name: string;
+  readonly key: Uint8Array;
+  readonly existsNow: boolean;
+  /** The revision at which the store last wrote the key. */
+  readonly writtenAt: Revision;
+  readonly revert: Revert | "expired";
+}
+
+/** What is kept of an object until it is written. Its value would need too much memory. */
+type FoundObject = Pick<Differing, "writtenAt"> & Omit<Revert, "key" | "value">;
+
 /** Equals the maximum number of rows in a comparison, so that the preview can mark every listed key that is skipped. */
 const namedExpiredMax = 1_000;
 const pageKeysMax = 256;
@@ -65,11 +92,11 @@ export function boundsOf({ kind, name }: Pick<CopyOrder, "kind" | "name">): Boun
   return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
 }
 
-/** Yields each differing key with what restores it, and the revision at which the store last wrote it. */
+/** Yields each differing key with what restores it. */
 async function* revertsOf(
   { snapshot, hasLease }: Omit<CopyParts, "kv">,
   order: Pick<CopyOrder, "kind" | "name">,
-) {
+): AsyncGenerator<Differing> {
   for (let bounds = boundsOf(order); ;) {
     const differences = await snapshot.differences(bounds, pageKeysMax, pageBytesMax);
     if (differences.length === 0) return;
@@ -117,45 +144,98 @@ export async function forecastCopy(
  * the store up to `order.seenRevision`. `total` is the number of differing keys, for progress reports.
  */
 export async function copyBack(
-  parts: CopyParts & { readonly space: () => Space | undefined },
+  parts: CopyParts & QuotaParts,
   order: CopyOrder,
   total: number,
   job: JobContext,
 ): Promise<Copied> {
   const call = Object.assign(new PlainCall(job.caller, undefined, job), { isRestore: true });
   job.onCancel(() => call.cancel());
+  const { dependencies, objects } = await findObjects(parts, order, job);
   const tally = new Tally();
+  const writeBack = new WriteBack({
+    dependencies,
+    commit: withinQuota(async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded, parts),
+    tally,
+    valueNow: (name) => valueNow(parts.kv, name, call),
+  });
   let [done, dropsLease] = [0, false];
-  async function* writes(): AsyncGenerator<Write> {
-    for await (const { key, writtenAt, revert } of revertsOf(parts, order)) {
-      if (job.canceled) throw refuse("canceled");
-      job.progress(Math.min(++done, total), total);
-      if (revert !== "expired" && revert.value === undefined && !order.deleteAdded) continue;
-      if (writtenAt > order.seenRevision) tally.skip(key, "modified");
-      else if (revert === "expired") tally.skip(key, revert);
-      else {
-        dropsLease ||= revert.dropsLease;
-        yield revert;
-      }
+  /** Counts a differing key, and returns its write unless it is skipped. */
+  function writeOf({ name, key, writtenAt, revert }: Omit<Differing, "existsNow">): Write[] {
+    if (job.canceled) throw refuse("canceled");
+    job.progress(Math.min(++done, total), total);
+    if (revert !== "expired" && revert.value === undefined && !order.deleteAdded) return [];
+    if (writtenAt <= order.seenRevision && revert !== "expired") {
+      dropsLease ||= revert.dropsLease;
+      return [revert];
     }
+    tally.skip(key, writtenAt > order.seenRevision ? "modified" : "expired");
+    writeBack.markSkipped(name);
+    return [];
   }
-  const spaceBefore = parts.space();
-  let writtenBytes = 0;
-  const commit = checkingSpace(
-    async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded,
-    () => parts.space(),
-    (bytes) => {
-      writtenBytes += bytes;
-      return bytes > 0 && isLarge(writtenBytes, spaceBefore);
-    },
-  );
-  await writeBack(writes(), senderOf(commit, tally));
+  await writeBack.writeObjects([...objects.keys()], async function* (names) {
+    for await (const { key: name, value } of versionsOf(snapshotSource(parts.snapshot), names)) {
+      const [key, { writtenAt, ...revert }] = [fromBinaryString(name), objects.get(name)!];
+      yield* writeOf({ name, key, writtenAt, revert: { ...revert, key, value } });
+    }
+  });
+  async function* otherWrites(): AsyncGenerator<Write> {
+    for await (const differing of revertsOf(parts, order))
+      if (!objects.has(differing.name)) yield* writeOf(differing);
+  }
+  await writeBack.writeOthers(otherWrites());
   return {
     written: tally.puts,
     deleted: tally.deletes,
     expired: tally.expired,
     conflicts: tally.modified,
     firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
+    ...(writeBack.withheld.size > 0 && { dependents: writeBack.withheld.size }),
     ...(dropsLease && tally.puts > 0 && { withoutLease: true }),
   };
+}
+
+/** Finds the Kubernetes objects among the values to restore. Their order depends on all of them, so their values are read twice. */
+async function findObjects(
+  parts: CopyParts,
+  order: CopyOrder,
+  job: JobContext,
+): Promise<{ dependencies: Dependencies; objects: Map<string, FoundObject> }> {
+  const found = { dependencies: new Dependencies(), objects: new Map<string, FoundObject>() };
+  // Every `--etcd-prefix` starts with a slash.
+  const name = order.name === "" ? "/" : order.name;
+  if (order.kind === "key" || !name.startsWith("/")) return found;
+  const pace = pacer();
+  for await (const { name: key, writtenAt, revert } of revertsOf(parts, { kind: "prefix", name })) {
+    if (job.canceled) throw refuse("canceled");
+    await pace();
+    if (revert === "expired" || revert.value === undefined) continue;
+    const { value, base, lease = 0n, dropsLease } = revert;
+    const object = storedObjectOf(key, value);
+    if (object === undefined) continue;
+    found.dependencies.add({
+      key,
+      object,
+      details: mayBeVolumeKey(key) ? await detailsOf(object, value) : undefined,
+    });
+    found.objects.set(key, { writtenAt, base, lease, dropsLease });
+  }
+  return found;
+}
+
+/** A small restore is an ordinary write, so the checks start only once it has become large. */
+function withinQuota(commit: Commit, { space, hasSpaceAlarm }: QuotaParts): Commit {
+  const spaceBefore = space();
+  let writtenBytes = 0;
+  return checkingSpace(commit, space, (bytes) => {
+    writtenBytes += bytes;
+    // During the alarm, the store itself rejects puts, and deletes are how the user frees space.
+    return !hasSpaceAlarm() && isLarge(writtenBytes, spaceBefore);
+  });
+}
+
+async function valueNow(kv: CopyParts["kv"], name: string, call: PlainCall): Promise<Uint8Array | undefined> {
+  const request = { case: "requestRange" as const, value: { key: fromBinaryString(name) } };
+  const { responses } = await kv.txnResponse(create(TxnRequestSchema, { success: [{ request }] }), call);
+  return (responses[0]!.response.value as RangeResponse).kvs[0]?.value;
 }

@@ -3,14 +3,14 @@ import { txnOf } from "../kv/batches";
 import { checkingSpace } from "./quota-space";
 
 test("transactions in flight count against the free space", async () => {
-  // A quarter of this quota is reserved, which leaves 250 bytes.
-  const space = { quotaBytes: 1_000, freeBytes: 500 };
+  // A quarter of this quota is reserved, which leaves 2,500 bytes.
+  const space = { quotaBytes: 10_000, freeBytes: 5_000 };
   const commit = checkingSpace(
     () => Bun.sleep(1).then(() => true),
     () => space,
     () => true,
   );
-  const txn = txnOf([{ key: Buffer.from("k"), value: Buffer.alloc(99), base: 0n }]);
+  const txn = txnOf([{ key: Buffer.from("k"), value: Buffer.alloc(999), base: 0n }]);
   const results = await Promise.allSettled([commit(txn), commit(txn), commit(txn)]);
   expect(results.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected"]);
   expect(await commit(txn)).toBe(true);

@@ -14,6 +14,8 @@ export interface Space {
 const reservedShare = 0.05;
 /** One commit can grow etcd's file by several megabytes, so at least this much is reserved, or a quarter of a smaller quota. */
 const reservedBytesMin = 8 * 1024 ** 2;
+/** What Keelson or etcd stores beside a key and its value, rounded up. For tiny keys, this is most of their size. */
+const rowOverheadBytes = 128;
 
 export const sizeText = (bytes: number): string => written(bytesOf(Math.max(0, Math.round(bytes))));
 export const usableBytesOf = ({ quotaBytes, freeBytes }: Space): number =>
@@ -32,14 +34,19 @@ export function spaceOf({
   return { quotaBytes, freeBytes: quotaBytes - (state.sizes().inUseBytes - space.uncountedBytes) };
 }
 
-export const putBytesOf = ({ success }: TxnRequest): number =>
-  success.reduce(
-    (sum, { request: { case: kind, value } }) =>
-      sum + (kind === "requestPut" ? value.key.length + value.value.length : 0),
-    0,
-  );
+/** Estimates how much one write adds to the database. Even a delete adds a row, its tombstone. */
+export const storedBytesOf = (keyAndValueBytes: number): number => keyAndValueBytes + rowOverheadBytes;
 
-type Commit = (txn: TxnRequest) => Promise<boolean>;
+export function growthBytesOf({ success }: TxnRequest): number {
+  let bytes = 0;
+  for (const { request } of success)
+    if (request.case === "requestPut")
+      bytes += storedBytesOf(request.value.key.length + request.value.value.length);
+    else if (request.case === "requestDeleteRange") bytes += storedBytesOf(request.value.key.length);
+  return bytes;
+}
+
+export type Commit = (txn: TxnRequest) => Promise<boolean>;
 
 /** Wraps `commit` with a check of the database quota. `needsCheck` gets the transaction's size, and can skip the check. */
 export function checkingSpace(
@@ -50,7 +57,7 @@ export function checkingSpace(
   // Concurrent transactions are not yet reflected in the reported free space, so they are counted here.
   let inFlightBytes = 0;
   return async (txn) => {
-    const bytes = putBytesOf(txn);
+    const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
       if (needsCheck(bytes)) requireSpace(inFlightBytes, await space());

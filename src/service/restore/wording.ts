@@ -1,3 +1,5 @@
+import { plural } from "../../base/text/format";
+
 /**
  * What a restore does with keys that did not exist at the restore point. The default differs between the kinds of restore,
  * so every preview, in the terminal and in the console, states it with this sentence.
@@ -8,3 +10,7 @@ export function newerKeysText(areKept: boolean): string {
 
 export const lostSafeguardsText =
   "Moments and pending rollbacks are permanently deleted, even if you undo the restore.";
+
+/** Follows "skipped", in the terminal and in the console. */
+export const skippedDependentsText = (count: number): string =>
+  `${plural(count, "Kubernetes object")} whose owner or volume claim was not restored`;

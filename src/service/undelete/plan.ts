@@ -17,7 +17,8 @@ import {
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
 import { isLockKey } from "./removals";
-import type { Space } from "../restore/quota-space";
+import { Dependencies } from "../restore/dependencies";
+import { type Space, storedBytesOf } from "../restore/quota-space";
 import { type Item, type Present, surroundingsOf } from "./surroundings";
 import { shown } from "./target";
 
@@ -31,7 +32,8 @@ export interface UndeletePlan {
   readonly rejection: string | undefined;
   /** The keys to create, in order. Their indexes are the `stages` of `values/kubernetes/undelete-rules.ts`. */
   readonly stages: readonly (readonly string[])[];
-  /** The size of those keys and their values, and the space for them. */
+  readonly dependencies: Dependencies;
+  /** The estimated size of those keys in the database, and the space for them. */
   readonly bytes: number;
   readonly space: Space | undefined;
   readonly existing: number;
@@ -93,17 +95,21 @@ async function arrange(
   created: readonly Item[],
   around: Surroundings,
 ): Promise<
-  Pick<UndeletePlan, "stages" | "bytes" | "cautions"> & { readonly blocker: Described | undefined }
+  Pick<UndeletePlan, "stages" | "dependencies" | "bytes" | "cautions"> & {
+    readonly blocker: Described | undefined;
+  }
 > {
   const pace = pacer();
   const byStage = Object.values(stages).map((): string[] => []);
   const stageByKey = new Map<string, number>();
+  const dependencies = new Dependencies();
   const cautions: Remark[] = [];
   let bytes = 0;
   let blocker: Described | undefined;
   for (const item of created) {
     const { key, object } = item;
-    bytes += item.bytes;
+    bytes += storedBytesOf(item.bytes);
+    dependencies.add(item);
     await pace();
     if (object === undefined) {
       byStage[stages.others]!.push(key);
@@ -115,7 +121,7 @@ async function arrange(
     cautions.push(...cautionsOf(item, around).map((text) => ({ key, text })));
     blocker ??= terminatingContainerOf(item, around);
   }
-  return { stages: byStage, bytes, cautions, blocker };
+  return { stages: byStage, dependencies, bytes, cautions, blocker };
 }
 
 export const stillRunningText = (key: string): string =>
@@ -135,8 +141,7 @@ function asLock({ key, lease }: Item): Outcome | undefined {
 }
 
 /**
- * Yields each item after its parents. Dependents directly follow their owner, so that both usually share a transaction,
- * and a controller has no time to create its own. Items in a cycle of owners come last.
+ * Yields each item after its parents. Dependents directly follow their owner, as in the writes. Items in a cycle of owners come last.
  */
 async function* parentsFirst(items: readonly Item[], around: Surroundings): AsyncGenerator<Item> {
   const pace = pacer();

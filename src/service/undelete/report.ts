@@ -27,7 +27,7 @@ type KeyJson = { readonly key?: string; readonly key64?: string };
 
 export interface PlanReport {
   readonly counts: Readonly<Record<"create" | "existing" | "leftOut" | "skipped" | "cautions", number>>;
-  /** The first keys to create, in the order of the writes. */
+  /** The first keys to create, in the order of the stages. */
   readonly create: readonly KeyJson[];
   readonly skipped: readonly (KeyJson & { readonly text: string })[];
   readonly cautions: readonly (KeyJson & { readonly text: string })[];
@@ -40,7 +40,7 @@ export interface UndeleteResult {
   readonly created: number;
   readonly existing: number;
   readonly leftOut: number;
-  /** The keys that the plan skips, and those whose lease has expired since. */
+  /** The keys that the plan skips, those whose lease has expired since, and the dependents of conflicts. */
   readonly skipped: number;
   readonly firstSkipped: PlanReport["skipped"];
   /** The keys that another client has created during the undelete. They are not changed. */
@@ -58,7 +58,7 @@ const remarksJson = (remarks: readonly Remark[]): PlanReport["skipped"] =>
 function spaceNote(bytes: number, space: Space | undefined): string | undefined {
   if (space === undefined || !isLarge(bytes, space) || bytes <= usableBytesOf(space)) return undefined;
   return (
-    `The keys have ${sizeText(bytes)}, but only ${sizeText(space.freeBytes)} of the database quota is free. The undelete stops ` +
+    `The keys need about ${sizeText(bytes)}, but only ${sizeText(space.freeBytes)} of the database quota is free. The undelete stops ` +
     "before the store is full. To make space, increase --quota-backend-bytes, or compact and defragment before you confirm: " +
     "this preview has its own copy of the keys."
   );
@@ -96,13 +96,20 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
   };
 }
 
-export function resultOf(plan: UndeletePlan, survivors: number, tally: Tally): UndeleteResult {
+/** `unwritten` are the keys that the plan creates, but that had to be skipped during the writes. */
+export function resultOf(
+  plan: UndeletePlan,
+  survivors: number,
+  tally: Tally,
+  unwritten: readonly Remark[],
+): UndeleteResult {
+  const skipped = [...unwritten, ...plan.skipped];
   return {
     created: tally.puts,
     existing: plan.existing + survivors,
     leftOut: plan.leftOut,
-    skipped: plan.skipped.length + tally.expired,
-    firstSkipped: remarksJson(plan.skipped),
+    skipped: skipped.length + tally.expired,
+    firstSkipped: remarksJson(skipped),
     conflicts: tally.modified,
     firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
   };

@@ -106,7 +106,7 @@ export class Undeletes {
         const restoring = Object.assign(new PlainCall(job.caller, undefined, job), { isRestore: true });
         job.onCancel(() => restoring.cancel());
         const tally = new Tally();
-        await writePlan(
+        const withheld = await writePlan(
           plan,
           {
             read: (keys) => versionsOf(snapshotSource(snapshot), keys),
@@ -119,7 +119,7 @@ export class Undeletes {
           },
           tally,
         );
-        return resultOf(plan, opened.survivors, tally);
+        return resultOf(plan, opened.survivors, tally, withheld);
       }),
     );
   }

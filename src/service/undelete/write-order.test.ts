@@ -3,6 +3,7 @@ import { expect, test } from "bun:test";
 import { slowTest } from "../../../test/tools/slow-test";
 import { stages } from "../../values/kubernetes/undelete-rules";
 import { Tally } from "../kv/batches";
+import { resultOf } from "./report";
 import { definitionKey, TestStore } from "./test-support";
 import { writePlan } from "./write";
 
@@ -82,3 +83,23 @@ slowTest("an undelete can be canceled while it waits for the garbage collector",
   );
   expect(read).toEqual([]);
 });
+
+slowTest(
+  "a dependent is skipped if its owner in an earlier stage was recreated by another client",
+  async () => {
+    const plan = await planOf(afterDeletion({ [role]: undefined, [secret]: role }), role);
+    const writer = {
+      read: (keys: readonly string[]) => keys.map((key) => ({ key, value: Buffer.from("1"), lease: 0n })),
+      commit: async () => false,
+      progress() {},
+      space: () => undefined,
+    };
+    const tally = new Tally();
+    expect(resultOf(plan, 0, tally, await writePlan(plan, writer, tally))).toMatchObject({
+      created: 0,
+      firstConflicts: [role],
+      skipped: 1,
+      firstSkipped: [{ key: secret, text: `it needs ${role}, which was not restored` }],
+    });
+  },
+);

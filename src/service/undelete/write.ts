@@ -1,13 +1,15 @@
 /** Creates the keys of a plan, stage by stage. A key that exists by then is not changed. */
+import { pacer } from "../../api/pacer";
 import { fromBinaryString } from "../../base/bytes";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { stages } from "../../values/kubernetes/undelete-rules";
-import { senderOf, type Tally, txnOf, type Write } from "../kv/batches";
+import { type Tally, txnOf, type Write } from "../kv/batches";
 import type { Version } from "./key-source";
-import type { UndeletePlan } from "./plan";
+import type { Remark, UndeletePlan } from "./plan";
 import type { Present } from "./surroundings";
+import { shown } from "./target";
 import { checkingSpace, isLarge } from "../restore/quota-space";
-import { writeBack } from "../restore/write-back";
+import { WriteBack } from "../restore/write-back";
 
 /**
  * How long API servers get to start serving a restored definition, and the garbage collector to see a restored owner.
@@ -31,19 +33,39 @@ export interface PlanWriter {
 export const createdKeysOf = (plan: UndeletePlan): number =>
   plan.stages.reduce((sum, { length }) => sum + length, 0);
 
-export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: Tally): Promise<void> {
+/** Returns the objects that were not written because something that they need was skipped. */
+export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: Tally): Promise<Remark[]> {
   async function* writesOf(keys: readonly string[]): AsyncGenerator<Write> {
     for await (const { key, value, lease } of writer.read(keys))
       yield { key: fromBinaryString(key), value, lease, base: 0n };
   }
   const commit = checkingSpace(writer.commit, writer.space, () => isLarge(plan.bytes, plan.space));
+  const { dependencies } = plan;
+  const writeBack = new WriteBack({
+    dependencies,
+    commit,
+    tally,
+    onProgress: writer.progress,
+    oversized: writer.oversized,
+  });
+  const pace = pacer();
   let previous: number | undefined;
   for (const [stage, keys] of plan.stages.entries()) {
     if (keys.length === 0) continue;
     await pause(pauseMsBetween(previous, stage), writer);
-    await writeBack(writesOf(keys), senderOf(commit, tally, writer.progress, writer.oversized));
+    const [objects, others]: [string[], string[]] = [[], []];
+    for (const key of keys) {
+      (dependencies.has(key) ? objects : others).push(key);
+      await pace();
+    }
+    await writeBack.writeObjects(objects, writesOf);
+    if (others.length > 0) await writeBack.writeOthers(writesOf(others));
     previous = stage;
   }
+  return Array.from(writeBack.withheld, ([key, needed]) => ({
+    key,
+    text: `it needs ${shown(needed)}, which was not restored`,
+  }));
 }
 
 function pauseMsBetween(previous: number | undefined, stage: number): number {

@@ -3,6 +3,7 @@
 import type { JobView } from "../../../service/jobs";
 import type { Copied, CopyResult } from "../../../service/restore/copy-back";
 import type { Restored } from "../../../service/restore/restores";
+import { skippedDependentsText } from "../../../service/restore/wording";
 import type { UndeleteResult } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
 import { undeleteJobKind } from "../../../service/undelete/undeletes";
@@ -233,6 +234,7 @@ function CopySummary({ of }: { readonly of: Copied }): Html {
           </ul>
         </>
       )}
+      {of.dependents !== undefined && <p>{`Skipped ${skippedDependentsText(of.dependents)}.`}</p>}
     </NoticeBox>
   );
 }
