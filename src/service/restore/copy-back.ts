@@ -2,7 +2,7 @@
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { pacer } from "../../api/pacer";
 import { PlainCall } from "../../api/plain-call";
-import { fromBinaryString } from "../../base/bytes";
+import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { LeaseId, Revision } from "../../base/ids";
 import { KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
@@ -16,7 +16,6 @@ import { storedObjectOf } from "../../values/kubernetes/stored-object";
 import type { JobContext } from "../jobs";
 import { Tally, type Write } from "../kv/batches";
 import type { KvService } from "../kv/kv";
-import { snapshotSource, versionsOf } from "../undelete/key-source";
 import { Dependencies } from "./dependencies";
 import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { checkingSpace, type Commit, isLarge, type Space } from "./quota-space";
@@ -174,10 +173,13 @@ export async function copyBack(
     return [];
   }
   await writeBack.writeObjects([...objects.keys()], async function* (names) {
-    for await (const { key: name, value } of versionsOf(snapshotSource(parts.snapshot), names)) {
-      const [key, { writtenAt, ...revert }] = [fromBinaryString(name), objects.get(name)!];
-      yield* writeOf({ name, key, writtenAt, revert: { ...revert, key, value } });
-    }
+    for await (const records of parts.snapshot.records(names, pageKeysMax, pageBytesMax))
+      for (const record of records) {
+        const { key, value } = fromBinary(KeyValueSchema, record);
+        const name = toBinaryString(key);
+        const { writtenAt, ...revert } = objects.get(name)!;
+        yield* writeOf({ name, key, writtenAt, revert: { ...revert, key, value } });
+      }
   });
   async function* otherWrites(): AsyncGenerator<Write> {
     for await (const differing of revertsOf(parts, order))

@@ -40,12 +40,6 @@ export function snapshotSource(snapshot: OpenedSnapshot): KeySource {
         from = `${keys.at(-1)!}\0`;
       }
     },
-    async *records(keys) {
-      for (let at = 0; at < keys.length;) {
-        const records = await snapshot.records(keys.slice(at, at + pageKeysMax), pageBytesMax);
-        at += records.length;
-        yield records.filter((record) => record !== undefined);
-      }
-    },
+    records: (keys) => snapshot.records(keys, pageKeysMax, pageBytesMax),
   };
 }

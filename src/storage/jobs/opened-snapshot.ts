@@ -68,8 +68,17 @@ export class OpenedSnapshot {
     return this.#worker.run({ kind: "record", key });
   }
 
-  records(keys: readonly string[], bytesMax: number): Promise<(Uint8Array | undefined)[]> {
-    return this.#worker.run({ kind: "records", keys, bytesMax });
+  /** Yields the records of those `keys` that the snapshot has, in that order. The limits apply to each page. */
+  async *records(keys: readonly string[], keysMax: number, bytesMax: number): AsyncGenerator<Uint8Array[]> {
+    for (let at = 0; at < keys.length;) {
+      const records = await this.#worker.run<(Uint8Array | undefined)[]>({
+        kind: "records",
+        keys: keys.slice(at, at + keysMax),
+        bytesMax,
+      });
+      at += records.length;
+      yield records.filter((record) => record !== undefined);
+    }
   }
 
   keysIn(bounds: Bounds, keysMax: number): Promise<string[]> {
