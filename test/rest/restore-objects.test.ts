@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
 import { RestoreClient } from "../tools/restores";
-import { type Server, startKeelson } from "../tools/server";
+import { scratchDir, type Server, startKeelson } from "../tools/server";
+import { runCommand } from "./commands";
 
 let server: Server;
 let api: RestoreClient;
@@ -17,6 +18,7 @@ afterAll(() => server.stop());
 
 const pathOf = (key: string) => `/kv/${encodeURIComponent(key)}`;
 const put = (key: string, fields?: ObjectFields) => api.ok("PUT", pathOf(key), objectJson(key, fields));
+const run = (line: string) => runCommand(server.url, line.split(" "));
 const revisionNow = async () => String((await api.ok("GET", "/status"))["revision"]);
 
 /** The mod revision of each key. */
@@ -72,6 +74,87 @@ test("dependents and volumes are skipped with a replaced owner, but not with an 
     written: 2,
     conflicts: 2,
     dependents: 2,
+    firstDependents: [claim, volume],
   });
   expect(Object.keys(await revisions())).toEqual([replaced, updated, ...secrets]);
+});
+
+const ways = ["restore --yes --to-revision", "ctl restore --yes --rev"];
+
+test.each(ways)("%s does not set a volume back to Delete without its claim", async (start) => {
+  const [claim, volume] = [`${prefix}persistentvolumeclaims/shop/data`, `${prefix}persistentvolumes/data`];
+  const claimRef = { namespace: "shop", name: "data", uid: claim };
+  await put(claim);
+  await put(volume, { spec: { persistentVolumeReclaimPolicy: "Delete", claimRef } });
+  const at = await revisionNow();
+  await put(volume, { spec: { persistentVolumeReclaimPolicy: "Retain", claimRef } });
+  await api.ok("DELETE", pathOf(claim));
+  const before = await revisions();
+  const onlyVolume = `${start} ${at} ${start.startsWith("ctl") ? "--prefix" : "--only-key"} ${volume}`;
+  for (const line of [`${start} ${at} --prefix ${prefix}persistentvolumes/`, onlyVolume])
+    expect(await run(line)).toMatchObject({
+      code: 3,
+      error: expect.stringContaining("claim is missing"),
+    });
+  expect(await run(`ctl restore ${volume} --rev ${at}`)).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("restore the claim first"),
+  });
+  expect(await revisions()).toEqual(before);
+  // For one way, the API server has encrypted the claim.
+  await (start === ways[0] ? put(claim) : api.ok("PUT", pathOf(claim), "k8s:enc:aescbc:v1:key1:..."));
+  expect(await run(onlyVolume)).toMatchObject({ code: 0 });
+  expect((await revisions())[volume]).toBeGreaterThan(before[volume]!);
+});
+
+test.each(ways)("%s separates unrelated objects, and writes encrypted ones last", async (start) => {
+  const [encrypted, map, owner, secret] = [
+    "configmaps/shop/a",
+    "configmaps/shop/b",
+    "deployments/shop/web",
+    "secrets/shop/a",
+  ].map((path) => prefix + path) as [string, string, string, string];
+  await api.ok("PUT", pathOf(encrypted), "k8s:enc:aescbc:v1:key1:...");
+  await put(map, { owner });
+  for (const key of [owner, secret]) await put(key);
+  const at = await revisionNow();
+  await api.ok("DELETE", `/keys?prefix=${prefix}`);
+  expect(await run(`${start} ${at} --prefix ${prefix}`)).toMatchObject({ code: 0 });
+  const restored = await revisions();
+  expect(restored[map]).toBe(restored[owner]!);
+  expect(restored[secret]).not.toBe(restored[owner]!);
+  expect(restored[encrypted]).toBeGreaterThan(Math.max(restored[secret]!, restored[owner]!));
+});
+
+test("the preview warns if a claim is overwritten or deleted", async () => {
+  const [older, newer] = ["a", "b"].map((name) => `${prefix}persistentvolumeclaims/shop/${name}`) as [
+    string,
+    string,
+  ];
+  await put(older);
+  const line = `restore --dry-run --to-revision ${await revisionNow()} --prefix ${prefix}`;
+  const warns = async (flags = "") => (await run(line + flags)).out.includes("reclaim policy to Retain");
+  await api.ok("DELETE", pathOf(older));
+  await put(newer);
+  expect([await warns(), await warns(" --keep-added")]).toEqual([true, false]);
+  await put(older, { uid: "another" });
+  expect(await warns(" --keep-added")).toBe(true);
+});
+
+test("ctl restore writes the dependents of an owner that exceeds the request limit", async () => {
+  const [owner, map] = [`${prefix}deployments/shop/web`, `${prefix}configmaps/shop/a`];
+  const dataDir = scratchDir("large-owner");
+  const before = await startKeelson({ dataDir });
+  const client = new RestoreClient(before.url);
+  await client.ok("PUT", pathOf(owner), objectJson(owner, { spec: { text: "x".repeat(60_000) } }));
+  const { revision } = await client.ok("PUT", pathOf(map), objectJson(map, { owner }));
+  await client.ok("DELETE", `/keys?prefix=${prefix}`);
+  await before.stop();
+  const after = await startKeelson({ dataDir, flags: ["--max-request-bytes=20000"] });
+  await using _ = { [Symbol.asyncDispose]: async () => void (await after.stop()) };
+  const words = `ctl restore --yes --rev ${String(revision)} --prefix ${prefix}`.split(" ");
+  expect(await runCommand(after.url, words)).toMatchObject({
+    code: 0,
+    out: expect.stringContaining("Restored 2 keys"),
+  });
 });

@@ -35,6 +35,7 @@ export const fullOnlyPaths: readonly string[] = [
   "test/deploy/kubernetes/secret-rotation",
   "test/deploy/kubernetes/undelete/collector",
   "test/deploy/kubernetes/undelete/encryption",
+  "test/deploy/kubernetes/undelete/restore",
   "test/deploy/kubernetes/undelete/standby",
   "test/deploy/machines/machines",
   "test/deploy/machines/replace-all",

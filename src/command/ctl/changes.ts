@@ -19,6 +19,7 @@ import { keysAt } from "./comparison";
 import { badArguments, errorText } from "./failure";
 import { pointAt } from "./history-point";
 import { type Session, warn } from "./session";
+import { requireClaim } from "./object-undo";
 import { showDryRun } from "./steps";
 import { hasLease, undo, undoOnMember } from "./undo";
 
@@ -76,6 +77,7 @@ export async function restore(session: Session): Promise<void> {
     throw new Error(
       `${quote(key)} did not exist at revision ${point.revision}; run "keelson ctl history" to list its versions`,
     );
+  await requireClaim(session, key, past.value);
   const recreation =
     current === undefined
       ? ((await revertOf({ key, old: past, base: 0n }, (id) => hasLease(session, id), true)) as Revert)

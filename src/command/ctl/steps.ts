@@ -3,7 +3,14 @@ import { refusals, StoreError } from "../../base/errors";
 import { countOf, plural } from "../../base/text/format";
 import { unchanged } from "../../bulk/store";
 import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
-import { protectedAmong, type Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
+import {
+  isTooLarge,
+  protectedAmong,
+  type Tally,
+  withinRate,
+  type Write,
+  writeAll,
+} from "../../service/kv/batches";
 import { confirmationOf, confirmedBy } from "../../state/safeguards/protected-prefixes";
 import { bytesOf } from "../framework/byte-text";
 import { confirm } from "../framework/confirm";
@@ -44,19 +51,38 @@ export function applyAll(
     verb,
     skipsModified = false,
     advice = "",
-    oversized,
-  }: { total: number; verb: string; skipsModified?: boolean; advice?: string; oversized?: Write[] },
+    writeLarge,
+    write = writeAll,
+  }: {
+    total: number;
+    verb: string;
+    skipsModified?: boolean;
+    advice?: string;
+    /** Writes a key that is too large to send. Returns the revision, or undefined if the key has been changed. */
+    writeLarge?: (key: Uint8Array) => Promise<bigint | undefined>;
+    write?: typeof writeAll;
+  },
 ): Promise<bigint> {
   let revision = 0n;
+  async function revisionOf(txn: TxnRequest): Promise<bigint | undefined> {
+    try {
+      const { succeeded, header } = await session.call("txn", txn);
+      return succeeded ? header!.revision : undefined;
+    } catch (error) {
+      const { request } = txn.success[0]!;
+      const isSinglePut = txn.success.length === 1 && request.case === "requestPut";
+      if (writeLarge === undefined || !isSinglePut || !isTooLarge(error)) throw error;
+      return writeLarge(request.value.key);
+    }
+  }
   const commit = async (txn: TxnRequest): Promise<boolean> => {
-    const { succeeded, header } = await session.call("txn", txn);
-    if (succeeded) revision = header!.revision;
-    else if (!skipsModified) throw new Error("another client changed one of the keys");
-    return succeeded;
+    const writtenAt = await revisionOf(txn);
+    if (writtenAt === undefined && !skipsModified) throw new Error("another client changed one of the keys");
+    // Concurrent transactions can be answered in any order.
+    if (writtenAt !== undefined && writtenAt > revision) revision = writtenAt;
+    return writtenAt !== undefined;
   };
-  return withProgress((report) =>
-    writeAll(writes, commit, tally, () => report(tally.written, total), oversized),
-  ).then(
+  return withProgress((report) => write(writes, commit, tally, () => report(tally.written, total))).then(
     () => revision,
     (cause: unknown) => {
       if (tally.written === 0) throw cause;

@@ -1,8 +1,9 @@
 /** `restore --prefix` and `restore --rev A..B`: undoes the changes between two points in history. */
 import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
-import { inBatches, Tally, withinRate, type Write } from "../../service/kv/batches";
+import { inBatches, Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
 import { revertOf } from "../../service/restore/revert";
+import { skippedDependentsText } from "../../service/restore/wording";
 import { bytesOf } from "../framework/byte-text";
 import { Failure } from "../framework/failure";
 import { quote } from "../framework/go-text";
@@ -12,6 +13,7 @@ import { newerKeysLines } from "../restore/scope";
 import { changesBetween, pointsOf, rangeOf, type Scope } from "./comparison";
 import { badArguments } from "./failure";
 import type { Point } from "./history-point";
+import { ObjectUndo } from "./object-undo";
 import { requestJson, restClientOf } from "./rest";
 import type { Session } from "./session";
 import { applyAll, checkProtection, confirmWrites, readAll, showDryRun } from "./steps";
@@ -32,20 +34,19 @@ export async function hasLease(session: Session, ID: bigint): Promise<boolean> {
 
 /**
  * Has the member revert a key whose old value is too large to send. Returns the new revision, or undefined if the key
- * was skipped. `done` tells what has been written so far, for the error message.
+ * was skipped.
  */
 export async function undoOnMember(
   session: Session,
   key: Uint8Array,
   points: readonly [Point, Point],
-  done = "",
 ): Promise<bigint | undefined> {
   const key64 = Buffer.from(key).toString("base64");
   const [from, to] = points.map(({ moment, revision }) => moment ?? String(revision));
   const response = await requestJson(
     await restClientOf(session),
     { method: "POST", path: "/keys/undo", body: { prefix64: key64, keys: [{ key64 }], from, to } },
-    `${done}restoring the large value of ${quote(key)}`,
+    `restoring the large value of ${quote(key)}`,
     "it exceeds the request limit; increase --max-request-bytes",
   );
   // A single key is always written at once, never by a job.
@@ -71,9 +72,12 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
   const leases = new Map<bigint, Promise<boolean>>();
   const isUsable = (id: bigint) => leases.getOrInsertComputed(id, () => hasLease(session, id));
   const [writes, tally] = [[] as Write[], new Tally()];
+  const objects = new ObjectUndo(session);
   async function* changes(report: (done: number, total: number) => void) {
-    for await (const { key, before, after } of changesBetween(session, scope, points, report))
+    for await (const { key, before, after } of changesBetween(session, scope, points, report)) {
+      await objects.add(key, before?.value, after?.value);
       yield { key, value: before?.value, old: before, base: after?.modRevision ?? 0n };
+    }
   }
   await withProgress((report) =>
     inBatches(changes(report), async (batch) => {
@@ -85,8 +89,10 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
       for (const [at, change] of batch.entries()) {
         const revert =
           (current[at]?.modRevision ?? 0n) === change.base ? await revertOf(change, isUsable) : "modified";
-        if (typeof revert === "string") tally.skip(change.key, revert);
-        else writes.push(revert);
+        if (typeof revert === "string") {
+          tally.skip(change.key, revert);
+          objects.markSkipped(change.key);
+        } else writes.push(revert);
       }
     }),
   );
@@ -105,19 +111,21 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
       `Restore ${plural(writes.length, "key")} to revision ${from}?`,
       notes,
     );
-  const options = { total: writes.length, verb: "restored", skipsModified: true, oversized: [] as Write[] };
-  let revision = (await applyAll(session, writes, tally, options)) || undefined;
-  for (const { key } of options.oversized) {
-    const done = `${plural(tally.written, "key")} of ${writes.length} restored; `;
-    const revertedAt = await undoOnMember(session, key, points, done);
-    tally[revertedAt === undefined ? "modified" : "puts"]++;
-    revision = revertedAt ?? revision;
-  }
-  const skipped = tally.modified + tally.expired;
-  if (tally.written < writes.length)
-    complain(
-      `Skipped ${plural(writes.length - tally.written, "key")} whose value or lease changed during the restore`,
-    );
+  const options = {
+    total: writes.length,
+    verb: "restored",
+    skipsModified: true,
+    writeLarge: (key: Uint8Array) => undoOnMember(session, key, points),
+    write: objects.isNeeded ? objects.write : writeAll,
+  };
+  const revision = (await applyAll(session, writes, tally, options)) || undefined;
+  const { withheld } = objects;
+  const skipped = tally.modified + tally.expired + withheld.length;
+  const changedMeanwhile = writes.length - tally.written - withheld.length;
+  if (changedMeanwhile > 0)
+    complain(`Skipped ${plural(changedMeanwhile, "key")} whose value or lease changed during the restore`);
+  if (withheld.length > 0)
+    complain(`Skipped ${skippedDependentsText(withheld.length)}, such as ${quote(withheld[0]!)}`);
   session.show({
     json: { reverted: tally.written, skipped, revision },
     simple: () => [

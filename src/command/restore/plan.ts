@@ -3,7 +3,7 @@ import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import type { CopyResult } from "../../service/restore/copy-back";
-import { lostSafeguardsText } from "../../service/restore/wording";
+import { changedClaimsWarning, lostSafeguardsText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
@@ -168,6 +168,7 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
           ? "The key's lease has expired, so the key is restored without one and will not expire."
           : "If the key's lease has expired, the key is restored without a lease."
         : "Keys whose lease has expired are skipped.",
+      ...(forecast?.changesClaims === true ? ["", changedClaimsWarning] : []),
     ];
   const { users, authEnabled } = preview.holds!;
   return [

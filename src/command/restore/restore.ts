@@ -192,11 +192,10 @@ class Session {
       );
     if (conflicts > 0)
       say(
-        safe(
-          `skipped ${plural(conflicts, "key")} modified after the comparison, such as ${firstConflicts[0]}`,
-        ),
+        safe(`skipped ${plural(conflicts, "key")} modified after the preview, such as ${firstConflicts[0]}`),
       );
-    if (dependents > 0) say(`skipped ${skippedDependentsText(dependents)}`);
+    if (dependents > 0)
+      say(safe(`skipped ${skippedDependentsText(dependents)}, such as ${copied.firstDependents?.[0]}`));
     return skipped > 0 ? skippedExitCode : 0;
   }
 

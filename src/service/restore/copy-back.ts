@@ -10,9 +10,7 @@ import { type RangeResponse, TxnRequestSchema } from "../../proto/gen/etcd/rpc_p
 import { prefixEndOf } from "../../state/mvcc/listing";
 import type { Bounds } from "../../storage/jobs/comparison";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
-import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
-import { detailsOf } from "../../values/kubernetes/object-details";
-import { storedObjectOf } from "../../values/kubernetes/stored-object";
+import { mayBeClaimKey } from "../../values/kubernetes/key-paths";
 import type { JobContext } from "../jobs";
 import { Tally, type Write } from "../kv/batches";
 import type { KvService } from "../kv/kv";
@@ -20,7 +18,7 @@ import { Dependencies } from "./dependencies";
 import { emptyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
 import { checkingSpace, type Commit, isLarge, type Space } from "./quota-space";
 import { type Revert, revertOf } from "./revert";
-import { WriteBack } from "./write-back";
+import { isIntact, WriteBack } from "./write-back";
 
 export interface CopyOrder {
   readonly kind: "key" | "prefix";
@@ -43,8 +41,9 @@ export interface Copied {
   withoutLease?: true;
   conflicts: number;
   readonly firstConflicts: string[];
-  /** How many Kubernetes objects were skipped because their owner or claim was. Omitted if there are none. */
+  /** How many Kubernetes objects were skipped because their owner or claim is missing. Both are omitted if none was. */
   dependents?: number;
+  firstDependents?: string[];
 }
 
 export interface CopyResult extends Copied {
@@ -56,17 +55,14 @@ export interface CopyResult extends Copied {
 /** The predicted result of a copy, for previews and dry runs. */
 export interface CopyForecast extends Pick<Copied, "withoutLease"> {
   readonly groups: KeyGroups;
+  /** Set if a PersistentVolumeClaim is overwritten or deleted. */
+  readonly changesClaims?: true;
 }
 
 interface CopyParts {
   readonly snapshot: OpenedSnapshot;
   readonly kv: Pick<KvService, "txnResponse">;
   readonly hasLease: (id: LeaseId) => boolean;
-}
-
-interface QuotaParts {
-  readonly space: () => Space | undefined;
-  readonly hasSpaceAlarm: () => boolean;
 }
 
 interface Differing {
@@ -84,6 +80,7 @@ type FoundObject = Pick<Differing, "writtenAt"> & Omit<Revert, "key" | "value">;
 
 /** Equals the maximum number of rows in a comparison, so that the preview can mark every listed key that is skipped. */
 const namedExpiredMax = 1_000;
+const namedDependentsMax = 20;
 const pageKeysMax = 256;
 const pageBytesMax = 512 * 1024;
 
@@ -91,7 +88,7 @@ export function boundsOf({ kind, name }: Pick<CopyOrder, "kind" | "name">): Boun
   return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
 }
 
-/** Yields each differing key with what restores it. */
+/** Yields each differing key with the write that restores it. */
 async function* revertsOf(
   { snapshot, hasLease }: Omit<CopyParts, "kv">,
   order: Pick<CopyOrder, "kind" | "name">,
@@ -117,7 +114,7 @@ async function* revertsOf(
 /** Finds out what a copy does with each differing key. `snapshot` must already have been compared with the store. */
 export async function forecastCopy(
   parts: Omit<CopyParts, "kv">,
-  order: Pick<CopyOrder, "kind" | "name">,
+  order: Omit<CopyOrder, "seenRevision">,
 ): Promise<CopyForecast> {
   const groups = {
     recreate: emptyGroup(),
@@ -125,7 +122,7 @@ export async function forecastCopy(
     newer: emptyGroup(),
     expired: emptyGroup(),
   };
-  let dropsLease = false;
+  let [dropsLease, changesClaims] = [false, false];
   for await (const { name, existsNow, revert } of revertsOf(parts, order)) {
     if (revert === "expired") {
       if (groups.expired.count++ < namedExpiredMax) groups.expired.first.push(name);
@@ -134,8 +131,10 @@ export async function forecastCopy(
     const group = revert.value === undefined ? groups.newer : existsNow ? groups.overwrite : groups.recreate;
     if (group.count++ < listedKeysMax) group.first.push(name);
     dropsLease ||= revert.dropsLease;
+    const isKept = revert.value === undefined && !order.deleteAdded;
+    changesClaims ||= existsNow && !isKept && mayBeClaimKey(name);
   }
-  return { groups, ...(dropsLease && { withoutLease: true }) };
+  return { groups, ...(dropsLease && { withoutLease: true }), ...(changesClaims && { changesClaims }) };
 }
 
 /**
@@ -143,7 +142,7 @@ export async function forecastCopy(
  * the store up to `order.seenRevision`. `total` is the number of differing keys, for progress reports.
  */
 export async function copyBack(
-  parts: CopyParts & QuotaParts,
+  parts: CopyParts & { readonly space: () => Space | undefined },
   order: CopyOrder,
   total: number,
   job: JobContext,
@@ -154,9 +153,9 @@ export async function copyBack(
   const tally = new Tally();
   const writeBack = new WriteBack({
     dependencies,
-    commit: withinQuota(async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded, parts),
+    commit: withinQuota(async (txn) => (await parts.kv.txnResponse(txn, call)).succeeded, parts.space),
     tally,
-    valueNow: (name) => valueNow(parts.kv, name, call),
+    isPresent: async (dependency) => isIntact(dependency, await valueNow(parts.kv, dependency.key, call)),
   });
   let [done, dropsLease] = [0, false];
   /** Counts a differing key, and returns its write unless it is skipped. */
@@ -169,7 +168,7 @@ export async function copyBack(
       return [revert];
     }
     tally.skip(key, writtenAt > order.seenRevision ? "modified" : "expired");
-    writeBack.markSkipped(name);
+    dependencies.markSkipped(name);
     return [];
   }
   await writeBack.writeObjects([...objects.keys()], async function* (names) {
@@ -192,7 +191,14 @@ export async function copyBack(
     expired: tally.expired,
     conflicts: tally.modified,
     firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
-    ...(writeBack.withheld.size > 0 && { dependents: writeBack.withheld.size }),
+    ...(writeBack.withheld.size > 0 && {
+      dependents: writeBack.withheld.size,
+      firstDependents: writeBack.withheld
+        .keys()
+        .take(namedDependentsMax)
+        .map((key) => Buffer.from(fromBinaryString(key)).toString())
+        .toArray(),
+    }),
     ...(dropsLease && tally.puts > 0 && { withoutLease: true }),
   };
 }
@@ -205,35 +211,25 @@ async function findObjects(
 ): Promise<{ dependencies: Dependencies; objects: Map<string, FoundObject> }> {
   const found = { dependencies: new Dependencies(), objects: new Map<string, FoundObject>() };
   // Every `--etcd-prefix` starts with a slash.
-  const name = order.name === "" ? "/" : order.name;
-  if (order.kind === "key" || !name.startsWith("/")) return found;
+  const name = order.name || "/";
+  if (!name.startsWith("/")) return found;
   const pace = pacer();
-  for await (const { name: key, writtenAt, revert } of revertsOf(parts, { kind: "prefix", name })) {
+  for await (const { name: key, writtenAt, revert } of revertsOf(parts, { kind: order.kind, name })) {
     if (job.canceled) throw refuse("canceled");
     await pace();
     if (revert === "expired" || revert.value === undefined) continue;
     const { value, base, lease = 0n, dropsLease } = revert;
-    const object = storedObjectOf(key, value);
-    if (object === undefined) continue;
-    found.dependencies.add({
-      key,
-      object,
-      details: mayBeVolumeKey(key) ? await detailsOf(object, value) : undefined,
-    });
-    found.objects.set(key, { writtenAt, base, lease, dropsLease });
+    await found.dependencies.addValue(key, value);
+    if (found.dependencies.has(key)) found.objects.set(key, { writtenAt, base, lease, dropsLease });
   }
   return found;
 }
 
 /** A small restore is an ordinary write, so the checks start only once it has become large. */
-function withinQuota(commit: Commit, { space, hasSpaceAlarm }: QuotaParts): Commit {
+function withinQuota(commit: Commit, space: () => Space | undefined): Commit {
   const spaceBefore = space();
   let writtenBytes = 0;
-  return checkingSpace(commit, space, (bytes) => {
-    writtenBytes += bytes;
-    // During the alarm, the store itself rejects puts, and deletes are how the user frees space.
-    return !hasSpaceAlarm() && isLarge(writtenBytes, spaceBefore);
-  });
+  return checkingSpace(commit, space, (bytes) => isLarge((writtenBytes += bytes), spaceBefore));
 }
 
 async function valueNow(kv: CopyParts["kv"], name: string, call: PlainCall): Promise<Uint8Array | undefined> {

@@ -1,49 +1,81 @@
 /**
- * Tracks what each recovered Kubernetes object needs in order to survive: its owners, and for a volume its claim.
- * Kubernetes deletes an object whose needs are missing, and may erase a volume's data. Keys are binary strings.
+ * Tracks the dependencies of restored Kubernetes objects: their owners, and for a volume its claim. Kubernetes deletes an
+ * object whose owners are missing, and can erase a volume whose claim is. Keys are binary strings.
  */
 import { pacer } from "../../api/pacer";
+import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
+import { detailsOf } from "../../values/kubernetes/object-details";
+import { storedObjectOf } from "../../values/kubernetes/stored-object";
 import type { Described } from "../../values/kubernetes/undelete-rules";
 
-interface Needs {
+export interface Dependency {
+  readonly key: string;
+  readonly uid: string;
+}
+
+interface Entry {
   readonly ownerUids: readonly string[];
-  readonly claimKey: string | undefined;
+  readonly claim: Dependency | undefined;
+  readonly isEncrypted: boolean;
 }
 
 export class Dependencies {
-  readonly #needs = new Map<string, Needs>();
+  readonly #entries = new Map<string, Entry>();
   readonly #keyByUid = new Map<string, string>();
+  readonly #skipped = new Set<string>();
 
   /** Ignores a key that is not an object. */
   add({ key, object, details }: Described): void {
     if (object === undefined) return;
-    this.#needs.set(key, {
+    const { neededClaimKey, claimUid = "" } = details ?? {};
+    this.#entries.set(key, {
       ownerUids: object.owners.map(({ uid }) => uid),
-      claimKey: details?.neededClaimKey,
+      claim: neededClaimKey === undefined ? undefined : { key: neededClaimKey, uid: claimUid },
+      isEncrypted: object.isEncrypted,
     });
-    // The UID of an encrypted object is unknown.
-    if (object.uid !== "") this.#keyByUid.set(object.uid, key);
+    if (!object.isEncrypted) this.#keyByUid.set(object.uid, key);
+  }
+
+  /** Like {@link add}, for a value that has not been decoded yet. */
+  async addValue(key: string, value: Uint8Array): Promise<void> {
+    const object = storedObjectOf(key, value);
+    this.add({
+      key,
+      object,
+      details: object && mayBeVolumeKey(key) ? await detailsOf(object, value) : undefined,
+    });
   }
 
   has(key: string): boolean {
-    return this.#needs.has(key);
+    return this.#entries.has(key);
   }
 
-  keyOf(uid: string): string | undefined {
-    return this.#keyByUid.get(uid);
+  isEncrypted(key: string): boolean {
+    return this.#entries.get(key)?.isEncrypted === true;
   }
 
-  /** The keys of the recovered objects that `key` needs. */
-  neededBy(key: string): string[] {
-    const { ownerUids = [], claimKey } = this.#needs.get(key) ?? {};
-    return [...ownerUids.map((uid) => this.keyOf(uid)), claimKey].filter(
-      (needed): needed is string => needed !== undefined && this.has(needed),
-    );
+  markSkipped(key: string): void {
+    if (this.has(key)) this.#skipped.add(key);
+  }
+
+  /** Whether the object has been written, or is still expected to be. */
+  isRestored(key: string): boolean {
+    return this.has(key) && !this.#skipped.has(key);
+  }
+
+  /** Omits the owners that were not added, because an owner reference does not show the owner's key. */
+  of(key: string): Dependency[] {
+    const { ownerUids = [], claim } = this.#entries.get(key) ?? {};
+    const owners = ownerUids.flatMap((uid) => {
+      const ownerKey = this.#keyByUid.get(uid);
+      return ownerKey === undefined ? [] : { key: ownerKey, uid };
+    });
+    return claim === undefined ? owners : [...owners, claim];
   }
 
   /**
-   * Divides `keys` into families, which are the groups that their needs connect. Within a family, each key follows
-   * those that it needs, except in a cycle of owners. Otherwise the order of `keys` is kept.
+   * Divides `keys` into families, the connected components of their dependencies. Within a family, each key follows its
+   * dependencies, except in a cycle of owners. Otherwise the order of `keys` is kept.
    */
   async familiesOf(keys: readonly string[]): Promise<string[][]> {
     const pace = pacer();
@@ -56,7 +88,12 @@ export class Dependencies {
     const ordered: string[] = [];
     const visit = (key: string) => {
       visited.add(key);
-      return { key, needed: this.neededBy(key).filter((one) => all.has(one)) };
+      return {
+        key,
+        needed: this.of(key)
+          .map((one) => one.key)
+          .filter((one) => all.has(one)),
+      };
     };
     // A depth-first search with its own stack, because a chain of owners can have any length.
     for (const start of keys)

@@ -452,13 +452,7 @@ export class Previews {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
         const revisionBefore = String(member.state.revision);
         const copied = await copyBack(
-          {
-            snapshot,
-            kv,
-            hasLease: this.#hasLease,
-            space: () => spaceOf(member),
-            hasSpaceAlarm: () => member.activeAlarm() === "noSpace",
-          },
+          { snapshot, kv, hasLease: this.#hasLease, space: () => spaceOf(member) },
           order,
           order.kind === "key" ? 1 : changed + deleted + added,
           job,

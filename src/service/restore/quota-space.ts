@@ -21,9 +21,9 @@ export const sizeText = (bytes: number): string => written(bytesOf(Math.max(0, M
 export const usableBytesOf = ({ quotaBytes, freeBytes }: Space): number =>
   freeBytes - Math.max(reservedShare * quotaBytes, Math.min(reservedBytesMin, quotaBytes / 4));
 
-/** Compression and overhead make the stored size uncertain, so a large write is checked before each batch. */
+/** The stored size can be twice the estimate, so a write that could use half of the free space is checked before each batch. */
 export const isLarge = (bytes: number, space: Space | undefined): boolean =>
-  space !== undefined && 2 * bytes > space.freeBytes;
+  space !== undefined && 4 * bytes > space.freeBytes;
 
 export function spaceOf({
   state,
@@ -60,7 +60,9 @@ export function checkingSpace(
     const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
-      if (needsCheck(bytes)) requireSpace(inFlightBytes, await space());
+      // The quota never limits deletes, because they are how a user frees space.
+      const hasPut = txn.success.some(({ request }) => request.case === "requestPut");
+      if (needsCheck(bytes) && hasPut) requireSpace(inFlightBytes, await space());
       return await commit(txn);
     } finally {
       inFlightBytes -= bytes;

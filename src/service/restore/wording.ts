@@ -13,4 +13,7 @@ export const lostSafeguardsText =
 
 /** Follows "skipped", in the terminal and in the console. */
 export const skippedDependentsText = (count: number): string =>
-  `${plural(count, "Kubernetes object")} whose owner or volume claim was not restored`;
+  `${plural(count, "Kubernetes object")} whose owner or claim is missing or was replaced`;
+
+export const changedClaimsWarning =
+  "This restore overwrites or deletes PersistentVolumeClaims. Kubernetes can erase a volume whose claim is deleted or replaced. To keep its data, first set its reclaim policy to Retain.";

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { Tally, type Write } from "../kv/batches";
-import { itemOf } from "../undelete/surroundings";
 import { type ObjectFields, objectJson } from "../undelete/test-support";
 import { Dependencies } from "./dependencies";
 import { WriteBack } from "./write-back";
@@ -15,12 +14,12 @@ const keysOf = ({ success }: TxnRequest) =>
 async function written(objects: Objects, commit = async (_keys: string[]) => true) {
   const dependencies = new Dependencies();
   const valueOf = (key: string) => Buffer.from(objectJson(key, objects[key]));
-  for (const key of Object.keys(objects))
-    dependencies.add(await itemOf({ key, value: valueOf(key), lease: 0n }, false));
+  for (const key of Object.keys(objects)) await dependencies.addValue(key, valueOf(key));
   const [batches, tally] = [[] as string[][], new Tally()];
   const writeBack = new WriteBack({
     dependencies,
     tally,
+    isPresent: () => false,
     commit: async (txn) => (await commit(keysOf(txn))) && batches.push(keysOf(txn)) > 0,
   });
   await writeBack.writeObjects(Object.keys(objects), (keys) =>
@@ -47,7 +46,12 @@ test("only the deletes that may concern Kubernetes get a transaction each", asyn
   const batches: string[][] = [];
   const commit = async (txn: TxnRequest) => batches.push(keysOf(txn)) > 0;
   const deletion = (key: string): Write => ({ key: Buffer.from(key), value: undefined, base: 1n });
-  const writeBack = new WriteBack({ dependencies: new Dependencies(), commit, tally: new Tally() });
+  const writeBack = new WriteBack({
+    dependencies: new Dependencies(),
+    commit,
+    tally: new Tally(),
+    isPresent: () => false,
+  });
   await writeBack.writeOthers([map, secret, "app/a", "app/b"].map(deletion));
   expect(batches.sort()).toEqual([[map], [secret], ["app/a", "app/b"]]);
 });

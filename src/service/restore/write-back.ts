@@ -1,5 +1,5 @@
 /**
- * Writes recovered keys into a store that Kubernetes may be watching, for both a restore and an undelete.
+ * Writes recovered keys into a store that Kubernetes may be watching, for a restore or an undelete.
  *
  * Kubernetes assumes one object per revision: an interrupted watch resumes after the revision of its last event, and
  * misses any remaining events of that revision. So unrelated objects get separate transactions. A family
@@ -19,55 +19,53 @@ import {
   type Tally,
   type Write,
 } from "../kv/batches";
-import type { Dependencies } from "./dependencies";
+import type { Dependencies, Dependency } from "./dependencies";
 import type { Commit } from "./quota-space";
 
 interface WriteBackParts {
   readonly dependencies: Dependencies;
   readonly commit: Commit;
   readonly tally: Tally;
-  readonly onProgress?: () => void;
+  readonly onProgress?: (() => void) | undefined;
   /** If set, collects the writes that are too large for the store, instead of failing. */
   readonly oversized?: Write[] | undefined;
-  /** Reads a key's present value. Without this, a skipped object always counts as missing. */
-  readonly valueNow?: (key: string) => Promise<Uint8Array | undefined>;
+  /** Whether the store has a dependency that is not being restored. */
+  readonly isPresent: (dependency: Dependency) => boolean | Promise<boolean>;
 }
 
 /** Keys that are given as strings are binary strings. */
 export class WriteBack {
-  /** Maps each object that was not written to the skipped key that it needs. These are not counted in the tally. */
+  /** Maps each object that was not written to the key of its missing dependency. These are not counted in the tally. */
   readonly withheld = new Map<string, string>();
-  /** For each skipped object, whether it is missing from the store. Undefined until a dependent asks. */
-  readonly #skipped = new Map<string, Promise<boolean> | undefined>();
   readonly #send: (batch: readonly Write[]) => Promise<void>;
 
   constructor(private readonly parts: WriteBackParts) {
     this.#send = senderOf(parts.commit, parts.tally, parts.onProgress, parts.oversized, {
       admits: ({ key }) => this.#admits(toBinaryString(key)),
-      onSkip: ({ key }) => this.markSkipped(toBinaryString(key)),
+      onSkip: ({ key }) => parts.dependencies.markSkipped(toBinaryString(key)),
     });
   }
 
-  /** Records that `key` is not written, so that the objects that need it are withheld. */
-  markSkipped(key: string): void {
-    if (this.parts.dependencies.has(key)) this.#skipped.set(key, undefined);
-  }
-
-  /** Writes each object after those that it needs. `read` yields the writes for the given keys in that order, and may omit some. */
+  /**
+   * Writes each object after its dependencies. `read` yields the writes for the given keys in that order, and may omit
+   * those that it marks as skipped.
+   */
   async writeObjects(keys: readonly string[], read: (keys: readonly string[]) => Many<Write>): Promise<void> {
+    const { dependencies } = this.parts;
     const pace = pacer();
-    const [others, volumes]: [string[], string[]] = [[], []];
+    // The dependencies of an encrypted object are unknown. So those objects follow the others, and volumes follow all claims.
+    const [readable, encrypted, volumes]: [string[], string[], string[]] = [[], [], []];
     const familyByKey = new Map<string, readonly string[]>();
-    for (const family of await this.parts.dependencies.familiesOf(keys)) {
-      // The claim of an encrypted volume is unknown, so a volume that is not in its claim's family waits for all claims.
-      const phase = mayBeVolumeKey(family[0]!) ? volumes : others;
+    for (const family of await dependencies.familiesOf(keys)) {
+      const first = family[0]!;
+      const phase = mayBeVolumeKey(first) ? volumes : dependencies.isEncrypted(first) ? encrypted : readable;
       for (const key of family) {
         phase.push(key);
         familyByKey.set(key, family);
         await pace();
       }
     }
-    for (const phase of [others, volumes])
+    for (const phase of [readable, encrypted, volumes])
       if (phase.length > 0)
         for await (const round of roundsOf(read(phase), familyByKey)) await this.#sendConcurrently(round);
   }
@@ -88,29 +86,23 @@ export class WriteBack {
   }
 
   async #admits(key: string): Promise<boolean> {
-    if (this.#skipped.size === 0) return true;
-    for (const needed of this.parts.dependencies.neededBy(key))
-      if (await this.#isMissing(needed)) {
-        this.withheld.set(key, needed);
-        this.markSkipped(key);
-        return false;
-      }
+    const { dependencies, isPresent } = this.parts;
+    for (const dependency of dependencies.of(key)) {
+      if (dependencies.isRestored(dependency.key) || (await isPresent(dependency))) continue;
+      this.withheld.set(key, dependency.key);
+      dependencies.markSkipped(key);
+      return false;
+    }
     return true;
   }
+}
 
-  async #isMissing(key: string): Promise<boolean> {
-    if (!this.#skipped.has(key)) return false;
-    const isMissing = this.#skipped.get(key) ?? this.#isIntact(key).then((isIntact) => !isIntact);
-    this.#skipped.set(key, isMissing);
-    return isMissing;
-  }
-
-  /** An object that was skipped because of an update, such as a new status, still keeps its dependents alive. */
-  async #isIntact(key: string): Promise<boolean> {
-    const value = await this.parts.valueNow?.(key);
-    const object = value && storedObjectOf(key, value);
-    return object?.isTerminating === false && this.parts.dependencies.keyOf(object.uid) === key;
-  }
+/** Whether `value`, the present value of the dependency's key, is still that object. An update does not change the UID. */
+export function isIntact({ key, uid }: Dependency, value: Uint8Array | undefined): boolean {
+  const object = value && storedObjectOf(key, value);
+  if (object === undefined) return false;
+  // The UID of an encrypted object is unknown, so its existence must suffice.
+  return object.isEncrypted || (object.uid === uid && !object.isTerminating);
 }
 
 /** A delete has no value to inspect. Every `--etcd-prefix` starts with a slash, so any such key may be an object. */

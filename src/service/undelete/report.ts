@@ -13,7 +13,7 @@ import { createdKeysOf } from "./write";
 
 export interface Deletion {
   readonly target: Target;
-  /** The revision from which the keys return. */
+  /** The revision from which the keys are restored. */
   readonly revision: Revision;
   /** When the deletion began, and who began it. Unknown if the user chose the revision, or if no log covers it. */
   readonly timeMs?: number | undefined;
@@ -58,7 +58,7 @@ const remarksJson = (remarks: readonly Remark[]): PlanReport["skipped"] =>
 function spaceNote(bytes: number, space: Space | undefined): string | undefined {
   if (space === undefined || !isLarge(bytes, space) || bytes <= usableBytesOf(space)) return undefined;
   return (
-    `The keys need about ${sizeText(bytes)}, but only ${sizeText(space.freeBytes)} of the database quota is free. The undelete stops ` +
+    `The keys need about ${sizeText(bytes)}, but only ${sizeText(space.freeBytes)} of the database quota is free, and part of that is reserved for other clients. The undelete stops ` +
     "before the store is full. To make space, increase --quota-backend-bytes, or compact and defragment before you confirm: " +
     "this preview has its own copy of the keys."
   );
@@ -87,7 +87,7 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
       leftOut > 0 &&
         "Pods and endpoints that a controller recreates are left out, as are expired events and objects that were already being deleted.",
       encrypted > 0 &&
-        `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked. One that had a finalizer returns as Terminating, unless you name a time before its deletion.`,
+        `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked. Objects with finalizers are restored as Terminating unless you specify a time before the deletion.`,
       plan.stages[stages.ofUnwatchedOwners]!.length > 0 &&
         "The undelete pauses for about a minute, until the garbage collector of Kubernetes watches the restored definition again.",
       spaceNote(plan.bytes, plan.space),

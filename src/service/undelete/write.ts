@@ -33,7 +33,7 @@ export interface PlanWriter {
 export const createdKeysOf = (plan: UndeletePlan): number =>
   plan.stages.reduce((sum, { length }) => sum + length, 0);
 
-/** Returns the objects that were not written because something that they need was skipped. */
+/** Returns the objects that were not written because their owner or claim was skipped. */
 export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: Tally): Promise<Remark[]> {
   async function* writesOf(keys: readonly string[]): AsyncGenerator<Write> {
     for await (const { key, value, lease } of writer.read(keys))
@@ -47,6 +47,8 @@ export async function writePlan(plan: UndeletePlan, writer: PlanWriter, tally: T
     tally,
     onProgress: writer.progress,
     oversized: writer.oversized,
+    // The plan has checked the dependencies that it does not create.
+    isPresent: ({ key }) => !dependencies.has(key),
   });
   const pace = pacer();
   let previous: number | undefined;

@@ -40,6 +40,8 @@ export const volumeKey = (prefix: string, name: string): string => `${prefix}per
 
 export const mayBeVolumeKey = (key: string): boolean => key.includes("/persistentvolumes/");
 
+export const mayBeClaimKey = (key: string): boolean => key.includes("/persistentvolumeclaims/");
+
 export const claimKey = (prefix: string, namespace: string, name: string): string =>
   `${prefix}persistentvolumeclaims/${namespace}/${name}`;
 

@@ -3,7 +3,8 @@
 import { toBinaryString } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { newerKeysText } from "../../../service/restore/wording";
+import { changedClaimsWarning, newerKeysText } from "../../../service/restore/wording";
+import { mayBeClaimKey } from "../../../values/kubernetes/key-paths";
 import type { Answer } from "../../../api/http/answer";
 import { byteField } from "../../../api/http/byte-fields";
 import { Problem } from "../../../api/http/problem";
@@ -107,6 +108,7 @@ export const snapshotKeyPage: Page = {
           {!isSame && (
             <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
               <Hidden fields={{ key64: base64Url(key), revision }} />
+              {now !== undefined && mayBeClaimKey(toBinaryString(key)) && <ClaimsNotice />}
               <p>Only this key is written. {newerKeysText(true)}</p>
               {old.lease !== 0n && (
                 <p>If the lease has expired, the key is restored without a lease and does not expire.</p>
@@ -121,6 +123,14 @@ export const snapshotKeyPage: Page = {
     };
   },
 };
+
+function ClaimsNotice(): Html {
+  return (
+    <NoticeBox tone="warn" title="Volumes could be erased">
+      <p>{changedClaimsWarning}</p>
+    </NoticeBox>
+  );
+}
 
 function KeyFacts({ of }: { readonly of: KeyValue }): Html {
   return (
@@ -161,7 +171,7 @@ export const copyPage: Page = {
     const here = parameter("prefix", prefix);
     const deleteAdded = request.query.text("newer") === "delete";
     const wish = { kind: "prefix", name: toBinaryString(prefix), deleteAdded } as const;
-    const { revision, counts, groups, rejection } = await request.services.previews.forecast(
+    const { revision, counts, groups, changesClaims, rejection } = await request.services.previews.forecast(
       preview.id,
       wish,
     );
@@ -182,6 +192,7 @@ export const copyPage: Page = {
               </div>
             </NoticeBox>
           )}
+          {changesClaims && <ClaimsNotice />}
           <p class="lead">
             {`The source is ${sourceText(request, preview)}. `}
             {prefix.length > 0 && "Keys outside this prefix are not changed. "}

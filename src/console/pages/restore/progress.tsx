@@ -218,24 +218,39 @@ function stageOf({ done, total }: JobView): string {
 function CopySummary({ of }: { readonly of: Copied }): Html {
   const title = `${plural(of.written, "key")} written${of.deleted > 0 ? `, ${plural(of.deleted, "key")} deleted` : ""}`;
   return (
-    <NoticeBox tone={of.expired + of.conflicts > 0 ? "warn" : "ok"} title={title} role="status">
+    <NoticeBox
+      tone={of.expired + of.conflicts + (of.dependents ?? 0) > 0 ? "warn" : "ok"}
+      title={title}
+      role="status"
+    >
       {of.expired > 0 && (
         <p>{`Skipped ${plural(of.expired, "key")} whose lease has expired. To restore such a key without its lease, restore it individually.`}</p>
       )}
       {of.conflicts > 0 && (
-        <>
-          <p>{`Skipped ${plural(of.conflicts, "key")} modified after the preview:`}</p>
-          <ul>
-            {of.firstConflicts.map((key) => (
-              <li>
-                <Bytes of={Buffer.from(key)} />
-              </li>
-            ))}
-          </ul>
-        </>
+        <SkippedKeys
+          text={`${plural(of.conflicts, "key")} modified after the preview`}
+          first={of.firstConflicts}
+        />
       )}
-      {of.dependents !== undefined && <p>{`Skipped ${skippedDependentsText(of.dependents)}.`}</p>}
+      {of.dependents !== undefined && (
+        <SkippedKeys text={skippedDependentsText(of.dependents)} first={of.firstDependents ?? []} />
+      )}
     </NoticeBox>
+  );
+}
+
+function SkippedKeys({ text, first }: { readonly text: string; readonly first: readonly string[] }): Html {
+  return (
+    <>
+      <p>{`Skipped ${text}:`}</p>
+      <ul>
+        {first.map((key) => (
+          <li>
+            <Bytes of={Buffer.from(key)} />
+          </li>
+        ))}
+      </ul>
+    </>
   );
 }
 
