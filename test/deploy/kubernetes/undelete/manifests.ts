@@ -53,8 +53,14 @@ export function deployment(path: string): Manifest {
   return manifest(kinds.deployment, path, { spec });
 }
 
+/** Tests that need a particular address use a lower one. */
+let lastAddress = 20;
+
+/** Each Service gets its own cluster IP. A random one could be that of a deleted Service, which then could not return. */
 export const service = (path: string, spec: object = {}): Manifest =>
-  manifest(kinds.service, path, { spec: { selector: { app: "web" }, ports: [{ port: 80 }], ...spec } });
+  manifest(kinds.service, path, {
+    spec: { clusterIP: `10.96.0.${++lastAddress}`, selector: { app: "web" }, ports: [{ port: 80 }], ...spec },
+  });
 
 export const secret = (path: string, metadata: object = {}): Manifest =>
   manifest(kinds.secret, path, { stringData: { password: `of ${path}` } }, metadata);
