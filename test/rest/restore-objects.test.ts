@@ -1,4 +1,4 @@
-/** Restores of keys that are Kubernetes objects. `src/service/restore/write-back.test.ts` has the rules in detail. */
+/** End-to-end tests of restoring Kubernetes objects. The unit tests are in `src/service/restore/write-back.test.ts`. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
 import { RestoreClient } from "../tools/restores";
@@ -101,7 +101,7 @@ test.each(ways)("%s does not set a volume back to Delete without its claim", asy
     error: expect.stringContaining("restore the claim first"),
   });
   expect(await revisions()).toEqual(before);
-  // For one way, the API server has encrypted the claim.
+  // The second command gets an encrypted claim, whose UID cannot be checked.
   await (start === ways[0] ? put(claim) : api.ok("PUT", pathOf(claim), "k8s:enc:aescbc:v1:key1:..."));
   expect(await run(onlyVolume)).toMatchObject({ code: 0 });
   expect((await revisions())[volume]).toBeGreaterThan(before[volume]!);

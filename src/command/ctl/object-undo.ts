@@ -13,7 +13,7 @@ async function isPresent(session: Session, dependency: Dependency): Promise<bool
   return isIntact(dependency, now?.value);
 }
 
-/** For the restore of a single key. Throws if `value` is a volume that Kubernetes would erase. */
+/** Throws if `value` is a volume that Kubernetes would erase because its claim is missing. */
 export async function requireClaim(session: Session, key: Uint8Array, value: Uint8Array): Promise<void> {
   const [name, dependencies] = [toBinaryString(key), new Dependencies()];
   await dependencies.addValue(name, value);

@@ -132,7 +132,7 @@ export async function inBatches<Item extends Omit<Write, "base">>(
 
 /** Lets a write depend on the outcome of earlier ones. */
 interface WriteGuard {
-  /** Asked before each attempt, in the order of the writes. A write that is not admitted is dropped, and not counted. */
+  /** Called for each write, in order, before every attempt. If it returns false, the write is dropped and not counted. */
   admits(write: Write): Promise<boolean>;
   /** Called for a write that the store has not applied. */
   onSkip(write: Write): void;

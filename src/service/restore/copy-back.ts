@@ -41,7 +41,7 @@ export interface Copied {
   withoutLease?: true;
   conflicts: number;
   readonly firstConflicts: string[];
-  /** How many Kubernetes objects were skipped because their owner or claim is missing. Both are omitted if none was. */
+  /** The number of Kubernetes objects skipped because their owner or claim is missing. Omitted if zero. */
   dependents?: number;
   firstDependents?: string[];
 }
@@ -75,7 +75,7 @@ interface Differing {
   readonly revert: Revert | "expired";
 }
 
-/** What is kept of an object until it is written. Its value would need too much memory. */
+/** An object to restore. The value is not held in memory; it is read again when the object is written. */
 type FoundObject = Pick<Differing, "writtenAt"> & Omit<Revert, "key" | "value">;
 
 /** Equals the maximum number of rows in a comparison, so that the preview can mark every listed key that is skipped. */
@@ -203,7 +203,7 @@ export async function copyBack(
   };
 }
 
-/** Finds the Kubernetes objects among the values to restore. Their order depends on all of them, so their values are read twice. */
+/** Scans the keys to restore for Kubernetes objects. The write order can be computed only once all of them are known. */
 async function findObjects(
   parts: CopyParts,
   order: CopyOrder,
@@ -225,7 +225,7 @@ async function findObjects(
   return found;
 }
 
-/** A small restore is an ordinary write, so the checks start only once it has become large. */
+/** Checks the quota once the restore has written a large amount. A small restore is treated like any other write. */
 function withinQuota(commit: Commit, space: () => Space | undefined): Commit {
   const spaceBefore = space();
   let writtenBytes = 0;

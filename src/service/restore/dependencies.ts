@@ -1,6 +1,6 @@
 /**
- * Tracks the dependencies of restored Kubernetes objects: their owners, and for a volume its claim. Kubernetes deletes an
- * object whose owners are missing, and can erase a volume whose claim is. Keys are binary strings.
+ * Tracks the dependencies of restored Kubernetes objects: owners, and the claims of volumes. Kubernetes deletes an object
+ * if its owners are missing, and can erase a volume if its claim is missing. Keys are binary strings.
  */
 import { pacer } from "../../api/pacer";
 import { mayBeVolumeKey } from "../../values/kubernetes/key-paths";
@@ -24,7 +24,7 @@ export class Dependencies {
   readonly #keyByUid = new Map<string, string>();
   readonly #skipped = new Set<string>();
 
-  /** Ignores a key that is not an object. */
+  /** Records the dependencies of a key. Does nothing if its value is not a Kubernetes object. */
   add({ key, object, details }: Described): void {
     if (object === undefined) return;
     const { neededClaimKey, claimUid = "" } = details ?? {};
@@ -63,7 +63,7 @@ export class Dependencies {
     return this.has(key) && !this.#skipped.has(key);
   }
 
-  /** Omits the owners that were not added, because an owner reference does not show the owner's key. */
+  /** Returns the dependencies of `key`. Owners that were not added are omitted, because their keys are unknown. */
   of(key: string): Dependency[] {
     const { ownerUids = [], claim } = this.#entries.get(key) ?? {};
     const owners = ownerUids.flatMap((uid) => {

@@ -14,14 +14,14 @@ export interface Space {
 const reservedShare = 0.05;
 /** One commit can grow etcd's file by several megabytes, so at least this much is reserved, or a quarter of a smaller quota. */
 const reservedBytesMin = 8 * 1024 ** 2;
-/** What Keelson or etcd stores beside a key and its value, rounded up. For tiny keys, this is most of their size. */
+/** Approximate storage overhead per revision of a key, in Keelson and in etcd. It dominates the size of small keys. */
 const rowOverheadBytes = 128;
 
 export const sizeText = (bytes: number): string => written(bytesOf(Math.max(0, Math.round(bytes))));
 export const usableBytesOf = ({ quotaBytes, freeBytes }: Space): number =>
   freeBytes - Math.max(reservedShare * quotaBytes, Math.min(reservedBytesMin, quotaBytes / 4));
 
-/** The stored size can be twice the estimate, so a write that could use half of the free space is checked before each batch. */
+/** Whether a write needs a quota check before each batch. The factor leaves a margin, as the stored size can be twice `bytes`. */
 export const isLarge = (bytes: number, space: Space | undefined): boolean =>
   space !== undefined && 4 * bytes > space.freeBytes;
 
@@ -60,7 +60,7 @@ export function checkingSpace(
     const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
-      // The quota never limits deletes, because they are how a user frees space.
+      // Delete-only transactions are exempt, so that users can still free space.
       const hasPut = txn.success.some(({ request }) => request.case === "requestPut");
       if (needsCheck(bytes) && hasPut) requireSpace(inFlightBytes, await space());
       return await commit(txn);

@@ -11,7 +11,7 @@ export function newerKeysText(areKept: boolean): string {
 export const lostSafeguardsText =
   "Moments and pending rollbacks are permanently deleted, even if you undo the restore.";
 
-/** Follows "skipped", in the terminal and in the console. */
+/** Completes the message "Skipped ..." in the CLI and the console. */
 export const skippedDependentsText = (count: number): string =>
   `${plural(count, "Kubernetes object")} whose owner or claim is missing or was replaced`;
 

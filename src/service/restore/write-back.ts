@@ -33,7 +33,7 @@ interface WriteBackParts {
   readonly isPresent: (dependency: Dependency) => boolean | Promise<boolean>;
 }
 
-/** Keys that are given as strings are binary strings. */
+/** Writes restored keys in dependency order. All keys of type `string` are binary strings. */
 export class WriteBack {
   /** Maps each object that was not written to the key of its missing dependency. These are not counted in the tally. */
   readonly withheld = new Map<string, string>();
@@ -53,7 +53,7 @@ export class WriteBack {
   async writeObjects(keys: readonly string[], read: (keys: readonly string[]) => Many<Write>): Promise<void> {
     const { dependencies } = this.parts;
     const pace = pacer();
-    // The dependencies of an encrypted object are unknown. So those objects follow the others, and volumes follow all claims.
+    // The dependencies of an encrypted object are unknown. To be safe, write those objects after the others, and volumes last.
     const [readable, encrypted, volumes]: [string[], string[], string[]] = [[], [], []];
     const familyByKey = new Map<string, readonly string[]>();
     for (const family of await dependencies.familiesOf(keys)) {
@@ -70,7 +70,7 @@ export class WriteBack {
         for await (const round of roundsOf(read(phase), familyByKey)) await this.#sendConcurrently(round);
   }
 
-  /** Writes deletes, and values that are not objects. Call this last: deleting an owner first would endanger its dependents. */
+  /** Writes deletes, and values that are not objects. Call this last, so that no object still refers to a deleted owner. */
   writeOthers(writes: Many<Write>): Promise<void> {
     return inBatches(writes, async (batch) => {
       if (!batch.some(mayDeleteObject)) return this.#send(batch);
@@ -97,11 +97,11 @@ export class WriteBack {
   }
 }
 
-/** Whether `value`, the present value of the dependency's key, is still that object. An update does not change the UID. */
+/** Whether the dependency's current `value` has the expected UID and is not being deleted. */
 export function isIntact({ key, uid }: Dependency, value: Uint8Array | undefined): boolean {
   const object = value && storedObjectOf(key, value);
   if (object === undefined) return false;
-  // The UID of an encrypted object is unknown, so its existence must suffice.
+  // The UID of an encrypted object cannot be read, so assume that it matches.
   return object.isEncrypted || (object.uid === uid && !object.isTerminating);
 }
 

@@ -96,7 +96,7 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
   };
 }
 
-/** `unwritten` are the keys that the plan creates, but that had to be skipped during the writes. */
+/** Builds the result of an undelete. `unwritten` lists the planned keys that were skipped during the writes. */
 export function resultOf(
   plan: UndeletePlan,
   survivors: number,

@@ -53,10 +53,10 @@ export function deployment(path: string): Manifest {
   return manifest(kinds.deployment, path, { spec });
 }
 
-/** Tests that need a particular address use a lower one. */
+/** Lower addresses are reserved for tests that request a specific one. */
 let lastAddress = 20;
 
-/** Each Service gets its own cluster IP. A random one could be that of a deleted Service, which then could not return. */
+/** Each Service gets its own cluster IP. A random one could reuse the address of a deleted Service and block its undelete. */
 export const service = (path: string, spec: object = {}): Manifest =>
   manifest(kinds.service, path, {
     spec: { clusterIP: `10.96.0.${++lastAddress}`, selector: { app: "web" }, ports: [{ port: 80 }], ...spec },
