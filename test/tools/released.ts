@@ -16,6 +16,7 @@ export const releases = {
   "0.5.0": { commit: "fda4b5c3255ec344dd33948459daf02622d746a5", featureLevel: 7 },
   "0.6.0": { commit: "1c96265cc9e7ebdd7acf175652d6b63d66c0d663", featureLevel: 7 },
   "0.7.0": { commit: "33e8e6d277e5aa65ce7a7f9faafe45bb39636ee4", featureLevel: 8 },
+  "0.8.0": { commit: "72409b0553616047e9a63e8144c62edec6fa7351", featureLevel: 9 },
 } as const;
 
 export type Release = keyof typeof releases;
