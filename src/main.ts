@@ -43,7 +43,8 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
     }
     case "check": {
       const { showSettings } = await import("./command/check");
-      process.exitCode = showSettings(parsed);
+      const { refusalOfEmptyStart } = await import("./server/restore-from/empty-start-refusal");
+      process.exitCode = showSettings({ ...parsed, refusal: await refusalOfEmptyStart(parsed.options) });
       break;
     }
     case "print":

@@ -3,6 +3,7 @@ import { spanOf, written } from "../base/text/format";
 
 export interface StateFacts {
   readonly unrestorable?: boolean | undefined;
+  readonly paused?: boolean | undefined;
   readonly overdue: boolean;
   readonly failing?: boolean | undefined;
   readonly newest?: unknown;
@@ -16,6 +17,7 @@ export interface BackupState {
 
 /** `isConfirmed` is false if the facts may be out of date. The state is then never "Up to date". */
 export function backupStateOf(facts: StateFacts, isConfirmed: boolean): BackupState {
+  if (facts.paused === true) return { label: "Paused", tone: "bad" };
   if (facts.unrestorable === true) return { label: "Not restorable", tone: "bad" };
   if (facts.overdue) return { label: "Overdue", tone: "bad" };
   if (facts.failing === true) return { label: "Failing", tone: "warn" };

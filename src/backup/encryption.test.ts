@@ -87,7 +87,7 @@ test.each([".db", ".age"])("a changed or truncated %s file is found without an i
 test("backups of an earlier series still count as needing a previous identity", async () => {
   const { cluster } = await backedUp([first.recipient]);
   cluster.recipients = [second.recipient];
-  cluster.origin = { ...cluster.origin, directory: "copy" };
+  cluster.forcedAtIndex = cluster.state.appliedIndex;
   const { series } = cluster.progress!;
   await cluster.elect().backUp();
   expect([cluster.progress!.series === series, cluster.progress!.oldIdentityBackups]).toEqual([false, 1]);
@@ -96,7 +96,7 @@ test("backups of an earlier series still count as needing a previous identity", 
 test("unencrypted backups of an earlier series are counted", async () => {
   const { cluster } = await backedUp([]);
   cluster.recipients = [first.recipient];
-  cluster.origin = { ...cluster.origin, directory: "copy" };
+  cluster.forcedAtIndex = cluster.state.appliedIndex;
   await cluster.elect().backUp();
   expect(cluster.health().unencryptedBackups).toBe(1);
 });

@@ -12,6 +12,7 @@ import {
 } from "../state/backup-records";
 import { parseTiming } from "../config/backups/cron";
 import { lossText } from "./backup-state";
+import { pauseText } from "./copies";
 
 /** Tolerated clock skew. A stored backup time that lies further in the future must have come from a wrong clock. */
 export const clockErrorMs = 10 * 60_000;
@@ -36,6 +37,8 @@ export interface ScheduleReport {
   readonly overdue: boolean;
   readonly recoveryPointAgeMs?: number;
   readonly problem?: BackupProblem;
+  readonly paused?: boolean;
+  readonly logArchiveOff?: boolean;
   readonly encrypted?: boolean;
   readonly unencryptedBackups?: number;
   readonly checkUnfinished?: boolean;
@@ -44,6 +47,7 @@ export interface ScheduleReport {
 /** What is wrong with the scheduled backups, and how much is at stake. Undefined if nothing is wrong. */
 export function scheduleRisk(schedule: ScheduleReport): string | undefined {
   const { overdue, problem, recoveryPointAgeMs: ageMs } = schedule;
+  if (schedule.paused === true) return "Backups are paused, because this cluster is a copy of another one.";
   if (!overdue || problem === "unrestorable") return problem && backupProblemTexts[problem];
   return `The scheduled backup is overdue.${ageMs === undefined ? "" : ` ${lossText(ageMs)}`}`;
 }
@@ -68,6 +72,8 @@ export interface DestinationHealth {
   readonly unrestorable?: boolean;
   /** True if the destination may lack backups or log entries that it should have by now, or has failed a verification. */
   readonly failing: boolean;
+  /** Set if the destination belongs to the cluster that this one is a copy of. It is then also failing and overdue. */
+  readonly paused?: true;
   /** Why it is failing or unconfirmed. Otherwise, why old files cannot be removed. */
   readonly problem: string | undefined;
   readonly notice?: string | undefined;
@@ -175,6 +181,18 @@ export interface DestinationFacts {
 export function judgeDestination(facts: DestinationFacts): DestinationHealth {
   const { destination, schedule, progress, nowMs } = facts;
   const { series, newest, notice, unencryptedBackups, cleanupProblem } = progress ?? {};
+  const problem = pauseText(destination, progress);
+  if (problem !== undefined)
+    return {
+      destination,
+      series,
+      newest,
+      paused: true,
+      failing: true,
+      overdue: true,
+      problem,
+      dueAtMs: nowMs,
+    };
   const unrestorable = restoreProblem(facts) !== undefined;
   const failure = failureText(facts);
   // Nothing has failed while a backup closes a gap. If it takes too long, the recovery point becomes overdue.

@@ -8,6 +8,7 @@ import type { LastRecipients } from "../state/lineage";
 import type { StoredHashes } from "../state/database/stored-hashes";
 import type { StateMachine } from "../state/state-machine";
 import type { DatabaseFacts } from "../storage/ports";
+import type { VoterSite } from "./copies";
 import type { HashSource } from "./state-hash";
 
 export interface SnapshotSource extends Omit<DatabaseFacts, "members"> {
@@ -17,18 +18,10 @@ export interface SnapshotSource extends Omit<DatabaseFacts, "members"> {
   close(): unknown;
 }
 
-/** What tells this member apart from a copy of it. */
-export interface Origin {
-  readonly member: string;
-  /** Identifies the data directory on its file system. A copy of the directory has another value. */
-  readonly directory: string;
-  /** The end of the log when --force-new-cluster was last used. */
-  readonly forcedAtIndex?: LogIndex | undefined;
-}
-
 export interface Leader {
   readonly cluster: string;
-  readonly origin: Origin;
+  /** The end of the log when this member was last started with --force-new-cluster. */
+  readonly forcedAtIndex: LogIndex | undefined;
   readonly rng: Rng;
   readonly state: HashSource["state"] &
     Pick<
@@ -44,9 +37,12 @@ export interface Leader {
   /** Waits until `wallMs` is confirmed by a majority in this term, or the log says that it is uncertain. */
   clockChecked(): Promise<void>;
   monotonicMs(): number;
+  /** Where the voters run, as of a few seconds ago. */
+  voters(): readonly VoterSite[];
+  pause(durationMs: number): Promise<void>;
   /** Lets other work run. */
   yield(): Promise<void>;
-  /** False once the term is over, or the destination has been removed from the backup schedule. */
+  /** False once the term is over, or the destination is paused or has left the backup schedule. */
   isCurrent(): boolean;
   /** Confirms leadership with a quorum and waits until committed entries are applied. Rejects if not the leader. */
   confirm(): Promise<void>;

@@ -2,15 +2,13 @@
  * Decides whether the backups of a series were written by this cluster. A copy of a data directory has the same series,
  * the same ids and the same log indexes. But from the moment of the copy, it has its own replicated record.
  */
-import type { Origin } from "./leader";
+import type { LogIndex } from "../base/ids";
 import type { Backup } from "./manifest";
 import { parseFileName } from "../destination/destination";
 import type { Claims, Progress } from "../state/backup-records";
 
 /** Older claims are summarized by their log index. The destination was searched for foreign files after each. */
 const claimsMax = 20;
-/** More than a cluster has voters. */
-const directoriesMax = 9;
 
 /**
  * The claims of a series. Releases before 0.3.0 record only their newest backup, so that one and the backups before it
@@ -33,11 +31,6 @@ export function withClaim({ recent, olderUpToIndex }: Claims, claim: Claims["rec
   return { recent: all, olderUpToIndex: Math.max(olderUpToIndex, ...dropped.map((one) => one.appliedIndex)) };
 }
 
-export function withOrigin(directories: Progress["directories"], origin: Origin): Record<string, string> {
-  const others = Object.entries(directories ?? {}).filter(([member]) => member !== origin.member);
-  return Object.fromEntries([...others.slice(1 - directoriesMax), [origin.member, origin.directory]]);
-}
-
 /** Whether a snapshot without a manifest, or the reverse, is left over from this cluster's work. */
 export function isOwnLeftover(file: string, { recent }: Claims): boolean {
   const name = parseFileName(file)?.name ?? "";
@@ -51,17 +44,14 @@ export function isOwnLeftover(file: string, { recent }: Claims): boolean {
 export function whyNotOwn(
   progress: Progress,
   present: readonly Backup[],
-  origin: Origin,
-  appliedIndex: number,
+  appliedIndex: LogIndex,
+  forcedAtIndex: LogIndex = -1,
 ): string | undefined {
   const { recent, olderUpToIndex } = claimsOf(progress, present);
-  const { forcedAtIndex = -1 } = origin;
   const usedAtIndex =
     progress.beganAtIndex ?? Math.max(0, olderUpToIndex, ...recent.map((one) => one.appliedIndex));
   if (usedAtIndex <= forcedAtIndex && forcedAtIndex <= appliedIndex)
     return "this member was started with --force-new-cluster";
-  if ((progress.directories?.[origin.member] ?? origin.directory) !== origin.directory)
-    return "this member's data directory is a copy, and the original may still be in use";
   const foreign = present.find(
     (backup) =>
       backup.appliedIndex > appliedIndex ||

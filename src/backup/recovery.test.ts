@@ -49,7 +49,7 @@ async function restoredFrom(old: TestCluster, named?: Named): Promise<TestCluste
   await buildExactPoint(new Catalog(old.store), point, path, silent);
   const database = openStateDatabase(path);
   const bumpRevision = revisionAbove(marks, old.nowMs) - point.revision;
-  const lineage = { ancestors };
+  const lineage = { ancestors, isCopy: false };
   rebaseState(database, { founders: [], index: 0, term: 0, bumpRevision, markCompacted: true, lineage });
   return Object.assign(new TestCluster(old.files, database), { nowMs: old.nowMs - 365 * dayMs });
 }
@@ -228,14 +228,11 @@ test("a point from before a recovery is restored once the files that the refusal
   expect((await trialOf(cluster, named)).point.backup).toBe(named.backup);
 });
 
-test.each([
-  ["--force-new-cluster", (index: number) => ({ directory: "original", forcedAtIndex: index })],
-  ["a copied directory", () => ({ directory: "copy" })],
-])("the series that %s starts supersedes the old one, until that is written to", async (_, originAt) => {
+test("the series that --force-new-cluster starts supersedes the old one, until that is written to", async () => {
   const original = await running();
   const copy = original.cluster.clone();
   await original.write("only in the old series");
-  copy.origin = { member: "1", ...originAt(copy.state.appliedIndex) };
+  copy.forcedAtIndex = copy.state.appliedIndex;
   const { series } = await running(copy);
   expect(series).not.toBe(original.series);
   expect(await chosenBy(copy)).toBe(series);

@@ -83,9 +83,9 @@ async function planOnce(catalog: Catalog, source: RestoreSource): Promise<Recove
     );
   }
   const restores = restoreMarksIn(files);
-  // Each founder of a cluster leaves a mark.
+  // Each founder of a cluster leaves a mark. If a series has continued after it, that was a rehearsal.
   const warnings = [...new Map(restores.map((mark) => [mark.revision, mark])).values()]
-    .filter((mark) => ends.every(({ revision }) => revision < mark.revision))
+    .filter((mark) => ends.every(({ revision, atMs }) => revision < mark.revision && atMs <= mark.atMs))
     .map(
       ({ atMs }) =>
         `the cluster that was restored at ${formatTime(atMs)} wrote no backup to this destination, so any ` +

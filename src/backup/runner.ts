@@ -8,11 +8,12 @@ import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds } from "./chain";
 import { Checker } from "./checker";
+import { sitesOf } from "./copies";
 import { dueAtMs, gapProblem, lossOf, verificationOf } from "./health";
 import { lastRecipientsIn, recipientsIn } from "./last-recipients";
 import type { Leader } from "./leader";
 import type { Backup } from "./manifest";
-import { withClaim, withOrigin } from "./ownership";
+import { withClaim } from "./ownership";
 import { Queue } from "./queue";
 import type { Progress } from "../state/backup-records";
 import { mergeAncestors } from "../state/lineage";
@@ -20,6 +21,7 @@ import { planRestore } from "./restore-plan";
 import { backupToAdopt, completedRun, countOtherEncryption, planRemovals, type RunFacts } from "./run-rules";
 import type { Segment } from "./segment";
 import { Series, type OwnedSeries } from "./series";
+import { renewalMsOf, renewLease } from "./series-lease";
 import { uploadBackup } from "./upload";
 import {
   chooseWork,
@@ -35,6 +37,9 @@ const failureTexts: Readonly<Record<Work, string>> = {
   archive: "log archiving failed",
   check: "backup destination check failed",
 };
+
+/** Without it, a slightly early tick would delay a renewal by a second. */
+const tickToleranceMs = 500;
 
 export class Runner {
   /** Progress of the running backup; undefined when none is running. */
@@ -52,6 +57,8 @@ export class Runner {
   readonly #backoffs = new Map<Work, { readonly failures: number; readonly notBeforeMs: number }>();
   #archivedAtMs = -Infinity;
   #checkedAtMs = -Infinity;
+  /** Infinite during a renewal. */
+  #renewalDueAtMs = -Infinity;
   /** Set if a check has found series that were copied from another destination and are not yet listed in a manifest. */
   #hasCopiedSeries = false;
   /** When this leader started, or last finished a check or a backup. */
@@ -85,6 +92,24 @@ export class Runner {
     if (archiveIntervalMs === undefined) this.archiver = undefined;
     const chosen = chooseWork(this.#workFacts(archiveIntervalMs));
     await Promise.allSettled(chosen.map((work) => this.#start(work)));
+  }
+
+  /** Tells copies of this cluster that they are not the original: by the voters' sites, and by the lease on the series. */
+  async markAsRunning(): Promise<void> {
+    const { leader } = this;
+    const { series, newest } = this.#progress;
+    await this.#series.update(series, sitesOf(this.#progress, leader.voters()));
+    const nowMs = leader.monotonicMs();
+    if (newest === undefined || !this.#series.isVerified || nowMs < this.#renewalDueAtMs) return;
+    const renewalMs = renewalMsOf(this.schedule);
+    this.#renewalDueAtMs = Infinity;
+    try {
+      await leader.confirm();
+      await this.#series.requireFolder();
+      await renewLease(this.catalog.store, series!, leader.wallMs(), renewalMs);
+    } finally {
+      this.#renewalDueAtMs = nowMs + renewalMs - tickToleranceMs;
+    }
   }
 
   #workFacts(archiveIntervalMs: number | undefined): WorkFacts {
@@ -178,6 +203,7 @@ export class Runner {
     const segments = await this.#series.segments(series);
     const progress = leader.progress()!;
     if (segments === undefined || progress.series !== series) return;
+    if (progress.newest !== undefined) await this.#series.requireDestination(false);
     if (progress.newest !== undefined && lossOf(progress) === undefined) {
       const { name } = progress.newest;
       const reachedIndex = archivedSeries === series ? archivedIndex : 0;
@@ -243,6 +269,7 @@ export class Runner {
     const { leader } = this;
     const { series, mountPoint } = before;
     if ((await this.#series.segments(series)) === undefined) return this.#takeInNextSeries();
+    await this.#series.requireDestination(true);
     await leader.rememberReplaced(recipientsIn(before.backups));
     const removals = planRemovals(before.leftovers, before.claims, this.#progress.newest?.name);
     const leftoverProblem = await this.#removeIncomplete(removals.beforeUpload);
@@ -357,8 +384,7 @@ export class Runner {
       const lineage = ancestors.length > 0 && { ancestors };
       const run = { series, ...lineage, ...(dueMs !== undefined && { dueAtMs: dueMs }) };
       return await uploadBackup(leader, this.catalog.store, run, progress, async (claim) => {
-        const directories = withOrigin(this.#progress.directories, leader.origin);
-        await this.#series.update(series, { claims: withClaim(claims, claim), directories, ...lineage });
+        await this.#series.update(series, { claims: withClaim(claims, claim), ...lineage });
         if (this.#progress.series !== series || this.#series.predatesReset) throw refuse("recordChanged");
       });
     } finally {

@@ -1,14 +1,24 @@
 /** Keeps the replicated `Progress` of one destination, and starts a new series when the current one is not safe to continue. */
+import type { Rng } from "../base/rng";
 import { BackupError } from "../destination/backup-error";
 import type { Catalog, SeriesFiles } from "./catalog";
+import { firstStanding, pauseText, sitesOf } from "./copies";
 import type { Leader } from "./leader";
 import { newSeries } from "./manifest";
 import { OwnSegments } from "./own-segments";
-import { claimsOf, whyNotOwn, withOrigin } from "./ownership";
+import { claimsOf, whyNotOwn } from "./ownership";
 import { Queue } from "./queue";
-import { backupProgressKind, type Claims, lineOf, type Progress } from "../state/backup-records";
+import {
+  backupProgressKind,
+  type Claims,
+  isPaused,
+  lineOf,
+  type Progress,
+  type Standing,
+} from "../state/backup-records";
 import { type Ancestor, ancestorsMax, mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
+import { Original } from "./series-lease";
 
 /** The files of the current series. All its backups were written by this cluster. */
 export interface OwnedSeries extends SeriesFiles {
@@ -17,14 +27,35 @@ export interface OwnedSeries extends SeriesFiles {
   readonly mountPoint: string | undefined;
 }
 
+/** The record of a series that follows `before`, or else the series from which the cluster was restored. */
+export function nextSeries(
+  before: Progress | undefined,
+  { appliedIndex, lineage }: Pick<Leader["state"], "appliedIndex" | "lineage">,
+  rng: Rng,
+  nowMs: number,
+): Progress {
+  return {
+    series: newSeries(rng),
+    beganAtMs: nowMs,
+    beganAtIndex: appliedIndex + 1,
+    ancestors: before === undefined ? lineage?.ancestors : mergeAncestors(lineOf(before)),
+    mountPoint: before?.mountPoint,
+  };
+}
+
 export class Series {
+  /** True once this leader has found only its own backups and log in a series. */
+  isVerified = false;
+  readonly #original: Original;
   readonly #saves = new Queue();
   #segments: OwnSegments | undefined;
 
   constructor(
     private readonly leader: Leader,
     private readonly catalog: Catalog,
-  ) {}
+  ) {
+    this.#original = new Original(leader, catalog);
+  }
 
   /**
    * Lists the backups of the current series. Starts a new series first if there is none, or if it is not ours alone.
@@ -41,7 +72,7 @@ export class Series {
       if (progress.series !== series) continue;
       const reason = this.predatesReset
         ? "the store was reset for a migration"
-        : whyNotOwn(progress, files.backups, leader.origin, leader.state.appliedIndex);
+        : whyNotOwn(progress, files.backups, leader.state.appliedIndex, leader.forcedAtIndex);
       if (reason === undefined)
         return { ...files, series, claims: claimsOf(progress, files.backups), mountPoint };
       await this.#begin(series, reason, mountPoint);
@@ -76,14 +107,47 @@ export class Series {
   /** Lists the archived log. If it cannot be continued, starts a new series and returns undefined. */
   async segments(series: string): Promise<Segment[] | undefined> {
     const found = await this.ownSegments(series).list();
-    if (typeof found !== "string") return found;
-    await this.#begin(series, found);
-    return undefined;
+    if (typeof found === "string") return void (await this.#begin(series, found));
+    this.isVerified = true;
+    return found;
+  }
+
+  /**
+   * Pauses the backups and throws if the destination turns out to be another cluster's. After a recovery, this waits for
+   * the original's lease to expire. `isThorough` also examines its files.
+   */
+  async requireDestination(isThorough: boolean): Promise<void> {
+    const progress = this.leader.progress()!;
+    const { series, standing } = progress;
+    if (standing === "recovered") {
+      const original = this.#original;
+      if ((await original.isRunning(progress)) || (isThorough && (await original.hasGrown(progress))))
+        await this.#pause(series, "rehearsal");
+    } else if (standing === "unchecked-copy") {
+      if ((await this.catalog.presentSeries()).size > 0) await this.#pause(series, "copy");
+      else await this.update(series, { standing: undefined });
+    }
+  }
+
+  async #pause(previous: string, standing: Standing): Promise<void> {
+    const { leader } = this;
+    await this.#saves.run(async () => {
+      const before = leader.progress();
+      if (before?.series === previous)
+        await leader.save({ ...nextSeries(before, leader.state, leader.rng, leader.wallMs()), standing });
+    });
+    this.#refuseIfPaused();
+  }
+
+  #refuseIfPaused(): void {
+    const problem = pauseText(this.catalog.store.destination, this.leader.progress());
+    if (problem !== undefined) throw new BackupError("invalid", problem);
   }
 
   async confirmedProgress(): Promise<Progress> {
     await this.leader.confirm();
     if (this.leader.progress() === undefined) await this.#begin(undefined, undefined);
+    this.#refuseIfPaused();
     return this.leader.progress()!;
   }
 
@@ -127,16 +191,15 @@ export class Series {
     return this.#saves.run(async () => {
       const before = leader.progress();
       if (before?.series !== previous) return;
-      const series = newSeries(leader.rng);
-      const ancestors =
-        before === undefined ? leader.state.lineage?.ancestors : mergeAncestors(lineOf(before));
+      const next = nextSeries(before, leader.state, leader.rng, leader.wallMs());
+      const { series } = next;
+      const standing = this.#standingAfter(before);
+      if (isPaused({ standing })) return leader.save({ ...next, standing });
       await leader.save({
-        series,
-        beganAtMs: leader.wallMs(),
-        beganAtIndex: leader.state.appliedIndex + 1,
-        ...(ancestors !== undefined && { ancestors }),
-        directories: withOrigin(undefined, leader.origin),
-        mountPoint: mountPoint ?? before?.mountPoint,
+        ...next,
+        standing,
+        ...sitesOf(before ?? {}, leader.voters()),
+        mountPoint: mountPoint ?? next.mountPoint,
         notice:
           reason &&
           `Series ${series} replaced series ${previous}: ${reason}. The files of the previous series are retained.`,
@@ -144,5 +207,13 @@ export class Series {
       if (reason === undefined) leader.report("info", "starting a new backup series", { series });
       else leader.report("warn", "starting a new backup series", { series, previous, reason });
     });
+  }
+
+  #standingAfter(before: Progress | undefined): Standing | undefined {
+    const { lineage, namedRecords } = this.leader.state;
+    if (before === undefined) return firstStanding(this.catalog.store.destination, lineage, namedRecords);
+    if (before.standing === "unchecked-copy") return before.standing;
+    // A cluster that was writing to the series until now is the original. One that finds it taken at its start may be a clone.
+    return this.isVerified || this.predatesReset ? undefined : "recovered";
   }
 }

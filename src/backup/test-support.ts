@@ -13,7 +13,7 @@ import { commandOf, replacesStore } from "./archived-entry";
 import { BackupError } from "../destination/backup-error";
 import { Catalog } from "./catalog";
 import { type DestinationHealth, healthByDestination } from "./health";
-import type { Leader, Origin } from "./leader";
+import type { Leader } from "./leader";
 import {
   backupProgressKind,
   backupScheduleKind,
@@ -37,7 +37,7 @@ export class TestCluster {
   };
   nowMs = Date.UTC(2030, 0, 1);
   term = 0;
-  origin: Origin = { member: "1", directory: "original" };
+  forcedAtIndex: number | undefined;
   readonly warnings: string[] = [];
   progress: Progress | undefined;
   #stored: StoredSchedule = {
@@ -147,7 +147,12 @@ export class TestCluster {
     };
     const leader: Leader = {
       cluster: "0123456789abcdef",
-      origin: this.origin,
+      forcedAtIndex: this.forcedAtIndex,
+      voters: () => [],
+      pause: async (durationMs) => {
+        this.nowMs += durationMs;
+        await this.step("pause");
+      },
       rng: systemRng,
       yield: async () => {},
       state: this.state,
@@ -186,7 +191,7 @@ export class TestCluster {
     return new Runner(
       leader,
       new Catalog(this.store),
-      checkSchedule({ when: "1h", to: ["/memory"], ...schedule }),
+      checkSchedule({ when: "1h", to: ["/memory"], logInterval: "off", ...schedule }),
     );
   }
 }

@@ -1,10 +1,10 @@
 /** When trial restores are due, and what the recorded verifications mean for the status. */
 import { type Condition, failed, notChecked, overdue, verified } from "../base/domain/condition";
 import {
+  activeDestinations,
   type Obstacle,
   type Records,
   storedProgress,
-  storedSchedule,
   storedVerifications,
   type Verifications,
 } from "../state/backup-records";
@@ -60,7 +60,7 @@ export function memoryObstacle(
 
 function scheduled(records: Records): (Verifications & { readonly destination: string })[] {
   const all = storedVerifications(records);
-  return (storedSchedule(records)?.schedule?.to ?? []).map((destination) => ({
+  return activeDestinations(records).map((destination) => ({
     destination,
     ...all[destination],
   }));

@@ -10,6 +10,7 @@ import { type ClusterId, hexId } from "../base/ids";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, lostHistoryFileName, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
+import type { Waiting } from "../member/managed/protocol";
 import type { Disk } from "../base/ports";
 import {
   blockingFounders,
@@ -53,6 +54,8 @@ export interface BootstrapIo extends JoinIo {
   readonly findInitialCluster?: (() => Promise<readonly InitialMember[]>) | undefined;
   /** Present with --restore-from. Creates the member's data from a backup. */
   readonly restore?: ((founding: Founding) => Promise<void>) | undefined;
+  /** Says why no empty cluster may be founded now, such as that its backups exist. */
+  readonly checkEmptyStart?: (() => Promise<Waiting | undefined>) | undefined;
   /** Looks up the IP addresses of a host. Rejects when it has none. */
   addresses(host: string): Promise<readonly string[]>;
 }
@@ -132,8 +135,21 @@ async function carryOut(
     case "join-as-added":
       return joinAsAdded(await withDiscoveredMembers(options, io), io);
     case "found":
-      await awaitFounders(await withDiscoveredMembers(options, io), io);
+      await awaitFounding(await withDiscoveredMembers(options, io), io);
       return undefined;
+  }
+}
+
+/** Waits until the other initial members agree, and no backups stand in the way of an empty cluster. */
+async function awaitFounding(options: BootstrapOptions, io: BootstrapIo): Promise<void> {
+  for (; ; await io.pause(foundersPauseMs)) {
+    // The members that started first may have taken the first backup already.
+    if ((await awaitFounders(options, io)) === "founded") return;
+    const obstacle = await io.checkEmptyStart?.();
+    if (obstacle === undefined) return;
+    if (obstacle.cause === "has-backups" && options.initialCluster.length === 1)
+      throw new BootstrapError(obstacle.message);
+    io.waiting(obstacle.message, {});
   }
 }
 
@@ -291,10 +307,10 @@ async function comparisonOf(
 }
 
 /** For --initial-cluster-state=new: asks the other initial members until this member may bootstrap. */
-async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promise<void> {
+async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promise<"founded" | "first"> {
   const { name, initialCluster, initialClusterToken } = options;
   const others = initialCluster.filter((member) => member.name !== name);
-  if (others.length === 0) return;
+  if (others.length === 0) return "first";
   const { identity } = foundCluster(name, initialCluster, initialClusterToken);
   for (;;) {
     const answers = await io.askPeers(
@@ -302,7 +318,8 @@ async function awaitFounders(options: BootstrapOptions, io: BootstrapIo): Promis
       newTimeoutMs,
     );
     const foreign = blockingFounders(answers, identity, options);
-    if (foreign.length === 0) return;
+    const isFounded = answers.some(({ clusterId, isEtcd }) => !isEtcd && clusterId === identity.clusterId);
+    if (foreign.length === 0) return isFounded ? "founded" : "first";
     io.waiting(
       "waiting for the other initial members, which belong to a different cluster; --initial-cluster and " +
         "--initial-cluster-token must be the same on all members. To add a member to a running cluster, " +

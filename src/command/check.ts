@@ -25,7 +25,10 @@ import type { FlagName } from "../config/flags";
 import { logDirectoryProblem } from "../config/log-directories";
 import { readTokenFile } from "./token-file";
 
-type Check = Extract<ParsedCommand, { kind: "check" }>;
+type Check = Extract<ParsedCommand, { kind: "check" }> & {
+  /** Why a start would be refused although the settings are valid. */
+  readonly refusal?: string | undefined;
+};
 
 /** Where the command writes its output. Tests replace it. */
 export interface CheckOutput {
@@ -41,7 +44,7 @@ const processOutput: CheckOutput = {
 /** Shows the settings. Returns the exit code, which is 2 when a start with these settings would fail. */
 export function showSettings(check: Check, output: CheckOutput = processOutput): number {
   const { options, json } = check;
-  const { problem, warnings: aboutFiles } = startProblemsOf(options, process.env);
+  const { problem = check.refusal, warnings: aboutFiles } = startProblemsOf(options, process.env);
   const warnings = [...check.warnings, ...aboutFiles];
   const settings = Object.entries(options.effectiveFlags).map(([name, value]) => ({
     name,

@@ -7,7 +7,9 @@ test("a relative folder becomes absolute, and missing credentials are a warning"
   expect(
     parseCommandLine(["--backup-to=here,s3://bucket"], { KEELSON_BACKUP_SCHEDULE: "@daily" }),
   ).toMatchObject({
-    options: { backupSchedule: { when: "@daily", to: [resolve("here"), "s3://bucket"], logInterval: "off" } },
+    options: {
+      backupSchedule: { when: "@daily", to: [resolve("here"), "s3://bucket"], logInterval: undefined },
+    },
     warnings: [expect.stringContaining("S3 credentials are required")],
   });
 });
@@ -28,7 +30,6 @@ test.each([
   ["--restore-from=/b --restore-series=new", '--restore-series: "new" is not a valid series ID'],
   ["--restore-from=/b --restore-backup=../x", '--restore-backup: "../x" is not a valid backup name'],
   ["--restore-from=/b --restore-to-revision=0", '--restore-to-revision: "0" is not a valid revision'],
-  ["--prevent-empty-start=/b", "--prevent-empty-start: requires --peers"],
   ["--peers=127.0.0.1 --restore-from=/b --restore-from-file=f", "--restore-from-file: cannot be combined"],
   ["--quota-compaction-keep=0", "--quota-compaction-keep: 0 is too short"],
 ])("%s is refused", (flags, message) => {

@@ -1,13 +1,14 @@
 /** Reads the flags of scheduled backups. */
 import { BackupError } from "../destination/backup-error";
 import { fromWorkingDirectory, isUrl } from "../destination/destination";
-import { BadSchedule, checkSchedule } from "./backups/schedule";
+import { BadSchedule, checkGivenSchedule } from "./backups/schedule";
 import { checkS3Access } from "../destination/s3-access";
 import { parseEndpoint } from "../destination/s3-address";
 import { parseRecipients, readRecipientsFile } from "../base/crypto/age/keys";
 import type { ServerOptions } from "./server-options";
 import type { BackupSchedule } from "../destination/options";
 import { type FlagName, flagOf, type FlagValues, type Refuse } from "./flags";
+import type { ParsedFlags } from "./parsed-flags";
 import { parsed, readRestoreSettings } from "./restore-settings";
 
 const flagOfField = {
@@ -20,12 +21,12 @@ const flagOfField = {
 
 /** Missing credentials are only a warning: a member that does not start is worse than a backup that fails. */
 export function readBackupSettings(
-  values: FlagValues,
+  flags: ParsedFlags,
   environment: Readonly<Record<string, string | undefined>>,
-  refuse: Refuse,
   warnings: string[],
 ): Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
   ReturnType<typeof readRestoreSettings> {
+  const { values, refuse } = flags;
   const s3 = {
     endpoint: values["s3-endpoint"] || undefined,
     region: values["s3-region"] || undefined,
@@ -45,7 +46,7 @@ export function readBackupSettings(
   const problem = backsUpToS3 || isUrl(values["restore-from"]) ? problemOf(checkAccess) : undefined;
   if (problem !== undefined)
     warnings.push(`${backsUpToS3 ? "backups to S3" : "a restore from S3"} will fail: ${problem}`);
-  const restore = readRestoreSettings(values, refuse);
+  const restore = readRestoreSettings(flags);
   const written = typeof backupSchedule === "object" ? backupSchedule.to : undefined;
   if (restore.restoreFrom !== undefined && written?.includes(restore.restoreFrom.destination) === false)
     warnings.push(
@@ -79,12 +80,12 @@ function readSchedule(values: FlagValues, refuse: Refuse): ServerOptions["backup
   if (when === "off") return "off";
   if (when === "") {
     const given = Object.values(flagOfField).find(
-      (name) => !["", flagOf(name).fallback].includes(String(values[name])),
+      (name) => !["", "off", flagOf(name).fallback].includes(String(values[name])),
     );
     return given && refuse(given, "requires --backup-schedule, such as --backup-schedule 1h");
   }
   try {
-    return checkSchedule({
+    return checkGivenSchedule({
       when,
       to: values["backup-to"].map(fromWorkingDirectory),
       keep: values["backup-keep"],

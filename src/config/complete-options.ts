@@ -110,7 +110,7 @@ export function buildOptions(
     quotaBytes: quotaBytesOf(values),
     compression: values.compression,
     quotaCompactionKeepMs: quotaCompactionKeepMsOf(values),
-    ...readBackupSettings(values, environment, refuse, warnings),
+    ...readBackupSettings(flags, environment, warnings),
     standby: readStandbySettings(values, refuse, warnings),
     txnOpsMax: values["max-txn-ops"],
     requestBytesMax: values["max-request-bytes"],

@@ -5,7 +5,7 @@
 import { isIP } from "node:net";
 import { heldLevelMin } from "../base/feature-level";
 import { parseDurationMs } from "../base/text/duration";
-import { keepDefault } from "./backups/schedule";
+import { keepDefault, logIntervalDefault } from "./backups/schedule";
 import { authToken } from "./auth-token";
 import { certificateHosts } from "./certificate-hosts";
 import { cipherSuites } from "./cipher-suites";
@@ -905,8 +905,8 @@ const flags = {
   ),
   "backup-log-interval": backups(
     text,
-    "off",
-    "interval for archiving the log, which enables point-in-time restore",
+    "",
+    `interval for archiving the log, or off; defaults to that of the existing schedule, or else ${logIntervalDefault}`,
   ),
   "backup-max-age": backups(
     text,
@@ -950,7 +950,8 @@ const flags = {
   "prevent-empty-start": backups(
     list,
     "",
-    "with --peers: do not form an empty cluster if one of these directories or s3://bucket/prefix URLs contains backups or is unavailable",
+    "do not form an empty cluster if one of these directories or s3://bucket/prefix URLs contains backups or is " +
+      "unavailable; defaults to the destinations in --backup-to or --apply-file; off or an empty flag disables the check",
   ),
   "s3-endpoint": backups(text, "", "S3 endpoint URL; defaults to AWS_ENDPOINT_URL, or Amazon S3"),
   "s3-region": backups(text, "", "S3 region; defaults to AWS_REGION, or us-east-1"),

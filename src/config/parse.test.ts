@@ -85,7 +85,7 @@ test("by default, a member uses etcd's ports and defaults, and stores data in <n
     restoreIdentityFile: undefined,
     restoreFrom: undefined,
     restoreFromFile: undefined,
-    preventEmptyStart: [],
+    preventEmptyStart: undefined,
     s3: {
       endpoint: undefined,
       region: undefined,

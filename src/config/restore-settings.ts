@@ -6,22 +6,29 @@ import { fromWorkingDirectory, parseDestination, parseFileName } from "../destin
 import type { RestoreSource } from "../destination/options";
 import { parseRevision } from "./backups/point-text";
 import type { FlagName, FlagValues, Refuse } from "./flags";
+import type { ParsedFlags } from "./parsed-flags";
 import type { ServerOptions } from "./server-options";
 
 const pointFlags = ["restore-series", "restore-backup", "restore-to-revision"] as const;
 type SourceValues = Pick<FlagValues, "restore-from" | (typeof pointFlags)[number]>;
 
-export function readRestoreSettings(
-  values: FlagValues,
-  refuse: Refuse,
-): Pick<ServerOptions, "restoreFrom" | "restoreFromFile" | "restoreIdentityFile" | "preventEmptyStart"> {
+export function readRestoreSettings({
+  values,
+  settings,
+  refuse,
+}: ParsedFlags): Pick<
+  ServerOptions,
+  "restoreFrom" | "restoreFromFile" | "restoreIdentityFile" | "preventEmptyStart"
+> {
   const restoreFrom = readSource(values, refuse);
   const restoreFromFile = values["restore-from-file"] || undefined;
   if (restoreFrom !== undefined && restoreFromFile !== undefined)
     refuse("restore-from-file", "cannot be combined with --restore-from; remove one of them");
-  const preventEmptyStart = values["prevent-empty-start"].map((text) =>
-    parsed("prevent-empty-start", text, destinationOf, refuse),
-  );
+  // An empty variable counts as not set, so "off" is accepted too.
+  const guarded = values["prevent-empty-start"].filter((text) => text !== "off");
+  const preventEmptyStart = settings.byFlag.has("prevent-empty-start")
+    ? guarded.map((text) => parsed("prevent-empty-start", text, destinationOf, refuse))
+    : undefined;
   const restoreIdentityFile = values["restore-identity-file"] || undefined;
   if (containsIdentity(restoreIdentityFile ?? ""))
     refuse(

@@ -4,7 +4,8 @@
  */
 import { join } from "node:path";
 import type { ClientTls } from "../client/tls";
-import type { BackupSchedule, RestoreSource, S3Settings } from "../destination/options";
+import type { GivenSchedule } from "./backups/schedule";
+import type { RestoreSource, S3Settings } from "../destination/options";
 import { isLoopbackHost, isUnspecifiedHost } from "../base/net/loopback";
 import type { MasterKeySources } from "../base/crypto/master-key-source";
 import type { StandbySettings } from "./standby-settings";
@@ -163,15 +164,15 @@ export interface TracingSettings {
 /** All settings of `keelson server`, with defaults filled in. */
 export interface ServerOptions {
   /** Undefined if no flag sets a backup schedule. The cluster then keeps its stored schedule. */
-  readonly backupSchedule: BackupSchedule | "off" | undefined;
+  readonly backupSchedule: GivenSchedule | "off" | undefined;
   /** An empty list turns backup encryption off. Undefined if no flag is given: the cluster keeps its recipients. */
   readonly backupRecipients: readonly string[] | undefined;
   readonly restoreIdentityFile: string | undefined;
   /** Has no effect on a member with data. */
   readonly restoreFrom: RestoreSource | undefined;
   readonly restoreFromFile: string | undefined;
-  /** The destinations whose backups keep an empty cluster from forming. */
-  readonly preventEmptyStart: readonly string[];
+  /** The destinations whose backups keep an empty cluster from forming. Undefined for those of the member's schedule. */
+  readonly preventEmptyStart: readonly string[] | undefined;
   readonly s3: S3Settings;
   readonly standby?: StandbySettings | undefined;
   /** When the database nears its quota, history older than this is compacted. Undefined turns that off. */

@@ -111,7 +111,7 @@ function afterTotalLoss(deployment: Deployment): Explanation {
     ),
     lastResort: (
       <LastResort title="start empty" risk="Clients will find a cluster without any of their keys or leases.">
-        <Instructions of={settingSteps(deployment, "prevent-empty-start")} />
+        <Instructions of={settingSteps(deployment, "prevent-empty-start", "off")} />
       </LastResort>
     ),
   };

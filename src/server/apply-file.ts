@@ -16,7 +16,7 @@ export class ApplyFile {
 
   private constructor(
     private readonly path: string,
-    private readonly setup: Setup,
+    readonly setup: Setup,
     private readonly files: StartFiles,
     /** The absolute paths of the password files that it names. */
     readonly passwordFiles: readonly string[],

@@ -29,6 +29,7 @@ import { forPasswordListener } from "../transport/http/access/password-listener"
 import type { Tracer } from "../tracing/tracer";
 import { countClientErrors, openConnections, sampleClients } from "./client-metrics";
 import { exposureOf } from "./exposure";
+import { guardedDestinations } from "./restore-from/open";
 import { createHttpApis, type HttpApiBasics, httpApiBasics } from "./http-apis";
 import { type ServerPorts, servesOnlyGrpc } from "./ports";
 import { isStranger, type MeterParts, rpcMeter } from "./request-meter";
@@ -142,6 +143,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
       takeStallMs: () => monitor.takeStallMs(),
     },
     adminToken: ports.adminToken,
+    guardedDestinations: guardedDestinations(options, ports.applyFile?.setup),
     passwordFiles: ports.applyFile?.passwordFiles,
   });
 

@@ -81,6 +81,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly activity: ActivitySources;
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
+  readonly guardedDestinations: readonly string[];
   readonly adminToken: { readonly value: string } | undefined;
 }
 
@@ -105,7 +106,12 @@ export function createHttpApis(parts: HttpApiParts) {
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
   const checkIssuers = () => services.issuers.check();
-  const backups = startBackups(member, options, log, parts.metrics);
+  const backups = startBackups(
+    member,
+    { ...options, guarded: parts.guardedDestinations },
+    log,
+    parts.metrics,
+  );
   const backupHealth = () => backups.local().destinations;
   const status = new ClusterStatus(
     member,
@@ -242,7 +248,12 @@ function reportPriorityTransfers(member: Member, audit: Audit, metrics: Metrics,
 }
 
 /** Starts scheduled backups with their metrics. */
-function startBackups(member: Member, options: ServerOptions, log: Logger, metrics: Metrics): Backups {
+function startBackups(
+  member: Member,
+  options: ServerOptions & { readonly guarded: readonly string[] },
+  log: Logger,
+  metrics: Metrics,
+): Backups {
   const count = showBackups(
     metrics,
     // A member that is cut off cannot know how far the log is archived, and must not trigger the alert for that.

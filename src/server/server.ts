@@ -144,11 +144,16 @@ async function startLocked(options: ServerOptions, host: ServerHost, ends: Serve
     unknownMember: (caller) => opened.guard?.calledBy(caller),
   });
   const progressed = () => ends.progressed?.();
-  const { restore: restorer } = await openRestoreIo(keyed, log, progressed);
+  const { restore: restorer, checkEmptyStart } = await openRestoreIo(
+    keyed,
+    host.ports.applyFile?.setup,
+    log,
+    progressed,
+  );
   const restore =
     restorer &&
     ((founding: Founding) => restoreSingleMember(restorer, founding, { clock: systemClock, log }));
-  const io = { ...bootstrapIo(options, log, disk), progressed, restore, rng: systemRng };
+  const io = { ...bootstrapIo(options, log, disk), progressed, restore, checkEmptyStart, rng: systemRng };
   let wasReady = false;
   const removed = () => {
     if (wasReady || opened.member === undefined || ends.removedEarlier === undefined) return ends.removed();

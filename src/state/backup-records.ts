@@ -32,10 +32,6 @@ const StoredScheduleShape = Type.Object({
   flags: optional(Type.String()),
   /** Other flag values that a restart must not apply. See `service/backups/flag-use.ts`. */
   otherFlags: optional(Type.Array(Type.String())),
-  /** By member id: the directory and machine where it last started with `--backup-schedule off`, or "" if without. */
-  offDirectories: optional(Type.Record(Type.String(), Type.String())),
-  /** Set if that flag has removed the schedule, although it may only have been forgotten. */
-  isOffInDoubt: optional(Type.Boolean()),
   /**
    * The age public keys to which backups are encrypted. They are outside `schedule`, so that replacing or removing the
    * schedule does not turn encryption off. They are set only from `encryptedBackupsLevel` on, because an older leader would
@@ -76,6 +72,20 @@ const ClaimsShape = Type.Object({
 /** The backups that a cluster has started to write. See `backup/ownership.ts`. */
 export type Claims = JsonOf<typeof ClaimsShape>;
 
+/**
+ * How a series relates to the cluster that its data comes from. See `backup/copies.ts`.
+ * - `recovered`: it continues that cluster's backups, unless that one is still running.
+ * - `unchecked-copy`: the cluster is a copy, and starts here unless the destination has other backups.
+ * - `copy` and `rehearsal`: the destination is the original's, so nothing is written to it.
+ */
+const StandingShape = Type.Union([
+  Type.Literal("recovered"),
+  Type.Literal("unchecked-copy"),
+  Type.Literal("copy"),
+  Type.Literal("rehearsal"),
+]);
+export type Standing = JsonOf<typeof StandingShape>;
+
 const ProgressShape = Type.Object({
   /** The id of this cluster's backup series, used in the file names. A restored cluster gets a new id. */
   series: Type.String(),
@@ -87,8 +97,10 @@ const ProgressShape = Type.Object({
   /** The series that this one was restored from or has replaced, nearest first. */
   ancestors: optional(Type.Array(AncestorShape)),
   claims: optional(ClaimsShape),
-  /** The `Origin.directory` of the members that have written to the series, by member id. */
+  standing: optional(StandingShape),
+  /** The two parts of each voter's `Site`, by member id. */
   directories: optional(Type.Record(Type.String(), Type.String())),
+  machines: optional(Type.Record(Type.String(), Type.String())),
   /** For a folder: the mount point of its file system at the last backup. */
   mountPoint: optional(Type.String()),
   /**
@@ -185,6 +197,15 @@ export function storedVerifications(records: Records): Readonly<Record<string, V
   return records.get(verificationsKind, verificationsName)?.value ?? {};
 }
 
+export function isPaused(progress: Pick<Progress, "standing"> | undefined): boolean {
+  return progress?.standing === "copy" || progress?.standing === "rehearsal";
+}
+
+/** The scheduled destinations that are not paused. */
+export function activeDestinations(records: Records): string[] {
+  return (storedSchedule(records)?.schedule?.to ?? []).filter((to) => !isPaused(storedProgress(records, to)));
+}
+
 /** The ancestors of a series that follows this one. */
 export function lineOf({ series, ancestors = [] }: Progress): Ancestor[] {
   return [{ series }, ...ancestors];
@@ -210,7 +231,6 @@ export function changedSchedule(
 ): StoredSchedule {
   const recipientsAtMs = change.recipients ? nowMs : (before?.recipientsAtMs ?? before?.setAtMs);
   const after = { ...before, ...change, setAtMs: nowMs, recipientsAtMs };
-  if (after.schedule !== undefined) delete after.isOffInDoubt;
   if ((after.recipients ?? []).join() === (before?.recipients ?? []).join()) return after;
   return {
     ...after,

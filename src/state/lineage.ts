@@ -45,6 +45,10 @@ const LineageShape = Type.Object({
   ancestors: Type.Array(AncestorShape),
   /** Present if the cluster was created by `--restore-from`. */
   restored: optional(RestoredShape),
+  /** Set if the cluster was created from a snapshot or a copied directory, so that the original may still exist. */
+  isCopy: optional(Type.Boolean()),
+  /** The backup destinations that belong to another cluster. */
+  foreignDestinations: optional(Type.Array(Type.String())),
   lastRecipients: optional(LastRecipientsShape),
   /** The first revision and the time of each restore. The history lacks what was written between a backup and that time. */
   starts: optional(StartsShape),

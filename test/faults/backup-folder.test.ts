@@ -172,7 +172,7 @@ test("a backup directory that does not exist yet allows an empty start only on a
   const s3 = { endpoint: undefined, region: undefined, credentialsFile: undefined };
   const isAllowed = async (name: string) => {
     const options = { preventEmptyStart: [join(disk.path, name)], s3, dataDirectory };
-    return (await emptyStartCheck(options, systemClock)()) === undefined;
+    return (await emptyStartCheck(options.preventEmptyStart, options, systemClock)()) === undefined;
   };
   try {
     expect(await isAllowed("new/cluster")).toBe(true);

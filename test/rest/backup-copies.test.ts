@@ -22,6 +22,8 @@ import { runCommand } from "./commands";
 import { RestHarness } from "./harness";
 
 const off = "--backup-schedule=off";
+/** A recovered cluster then waits only a few seconds for the original's lease. */
+const shortLease = { logInterval: "1s" };
 let folder: string;
 let member: RestHarness;
 let isRunning = false;
@@ -63,7 +65,7 @@ async function restoreOffline(...source: string[]): Promise<void> {
 beforeEach(() => void (folder = scratchDir("backup-copies")));
 afterEach(stop);
 
-test("a forgotten off does not stop production's backups, but off stops those of a copy", async () => {
+test("a forgotten off does not stop production's backups, and a test cluster with off writes none", async () => {
   await start("production", off);
   await until("the flag is applied", () => stored() !== undefined);
   await schedule("backups");
@@ -76,19 +78,9 @@ test("a forgotten off does not stop production's backups, but off stops those of
   for (const directory of ["copy", "restored"]) {
     await start(directory, off, `--restore-from=${path("backups")}`);
     expect((await keelson("backup now")).code).toBe(1);
-    await untilCondition(member.url, "backup-flags", "failed: --backup-schedule off has stopped");
+    await untilCondition(member.url, "backup", "failed: No backup found. Backups are paused");
   }
   expect(readdirSync(path("backups"))).toEqual(files);
-});
-
-test("off applies again after a start without it, as on a clone of the whole disk", async () => {
-  await start("data", off);
-  await until("the flag is applied", () => stored() !== undefined);
-  await start("data");
-  await schedule("backups");
-  await start("data", off);
-  await until("backups are off", () => stored()!.schedule === undefined);
-  expect(stored()!.isOffInDoubt).toBe(false);
 });
 
 test.each(["restore-from", "restore-from-file", "prevent-empty-start"])(
@@ -100,7 +92,7 @@ test.each(["restore-from", "restore-from-file", "prevent-empty-start"])(
     member = await (flag === "restore-from" ? RestHarness.start() : RestHarness.startManaged(flags));
     isRunning = true;
     writeFileSync(path("file"), path("old"));
-    await schedule("old");
+    await schedule("old", shortLease);
     if (flag === "restore-from") await start("restored", ...flags);
     await backUp();
     expect((await keelson("status")).out).not.toContain(`--${flag}`);
@@ -130,7 +122,11 @@ test.each(["recovery", "offline", "file", "encrypted", "directory", "flag"])(
     await start("old");
     const first = generateIdentity();
     writeFileSync(path("key"), first.text, { mode: 0o600 });
-    await schedule("backups", { keep: "9", ...(how === "encrypted" && { recipients: [first.recipient] }) });
+    await schedule("backups", {
+      keep: "9",
+      ...shortLease,
+      ...(how === "encrypted" && { recipients: [first.recipient] }),
+    });
     const { name } = await newest();
     await schedule("backups", { keep: "9", recipients: [later] });
     await until("a backup has the later recipient", async () =>
@@ -149,6 +145,7 @@ test.each(["recovery", "offline", "file", "encrypted", "directory", "flag"])(
       flag: [`--backup-recipient=${given}`],
     }[how];
     await start("new", `--restore-from=${path("backups")}`, `--restore-backup=${name}`, ...flags);
+    if (how === "offline") await schedule("backups", { keep: "9" });
     await untilBackedUp(member.url);
     expect(await newest()).toMatchObject({ recipients: [how === "flag" ? given : later] });
   },
@@ -200,6 +197,7 @@ test.each([0, 1])(
     );
     await restoreOffline(path("saved.db"));
     await start("new");
+    expect((await keelson(`backup schedule set --to ${path("backups")}`)).code).toBe(0);
     await until("the backup is refused", async () =>
       JSON.stringify(await backupStatus(member.url)).includes("set the recipients again"),
     );
@@ -213,7 +211,8 @@ test("verification fails if the newest backup is gone", async () => {
   // A check would replace the lost backup, sometimes before the verification.
   using _check = spyOn(Runner.prototype, "check").mockResolvedValue(undefined);
   await start("data");
-  await schedule("backups");
+  // The log would lead from the earlier backup to the same state.
+  await schedule("backups", { logInterval: "off" });
   await backUp();
   const { name } = await newest();
   for (const ending of ["db", "json"]) rmSync(path(`backups/${name}.${ending}`));
@@ -221,13 +220,23 @@ test("verification fails if the newest backup is gone", async () => {
   expect([code, out + error]).toEqual([1, expect.stringContaining(`${name}, is missing`)]);
 });
 
-test("a forgotten off stops the backups of a disk clone on another machine", async () => {
-  await start("data", off);
-  await until("the flag is applied", () => stored() !== undefined);
+test("a clone of the whole disk on another machine writes no backups", async () => {
+  const { siteOf } = origin;
+  let machine = "original";
+  using _site = spyOn(origin, "siteOf").mockImplementation(async (at) => ({
+    ...(await siteOf(at)),
+    machine,
+  }));
+  await start("data");
   await schedule("backups");
-  using _machine = spyOn(origin, "machineId").mockResolvedValue("another");
-  await start("data", off);
-  expect((await keelson("backup now")).code).toBe(1);
+  await start("data");
+  await backUp();
+  machine = "another";
+  await start("data");
+  expect(await keelson("backup now")).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("are paused"),
+  });
 });
 
 test("a recovery refuses a former destination, until it is scheduled again", async () => {

@@ -110,7 +110,12 @@ export class SimulatedBackups {
         member,
         clock: clock!,
         rng: this.#rng.fork(1_000 * host.number + life),
-        origin: { member: hexId(member.id), directory: host.name },
+        askSites: async () =>
+          member.state.cluster.configuration().voters.map((id) => ({
+            member: hexId(id),
+            hasResponded: id === member.id,
+            site: id === member.id ? { directory: host.name, machine: "" } : undefined,
+          })),
         pin: () => snapshotOf(member),
         log: { info: report, warn: report, error: report },
         count: (work, result) => {

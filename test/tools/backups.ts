@@ -1,9 +1,11 @@
 /** What the tests of scheduled backups ask a member. */
 import { expect } from "bun:test";
+import { readdirSync } from "node:fs";
 import { untilAnswered } from "./until";
 
 export interface DestinationJson {
   readonly overdue: boolean;
+  readonly paused?: boolean;
   readonly recoveryPointAgeMs?: number;
   readonly newest?: { readonly name: string; readonly revision: string };
   readonly archivedUntil?: string;
@@ -13,7 +15,7 @@ export interface DestinationJson {
 }
 
 export interface StatusJson {
-  readonly schedule?: { readonly when: string };
+  readonly schedule?: { readonly when: string; readonly to: string[]; readonly logInterval: string };
   readonly destinations: readonly DestinationJson[];
 }
 
@@ -33,12 +35,22 @@ export function untilEachDestination(
       const { destinations } = await backupStatus(url);
       return destinations.length > 0 && destinations.every(holds);
     },
-    60_000,
+    // A recovered cluster first waits up to 45 s.
+    120_000,
   );
 }
 
 export function untilBackedUp(url: string): Promise<void> {
   return untilEachDestination(url, "there is a backup", ({ newest }) => newest !== undefined);
+}
+
+export function untilPaused(url: string): Promise<void> {
+  return untilEachDestination(url, "the backups are paused", ({ paused }) => paused === true);
+}
+
+/** The series that have files in a backup directory. */
+export function seriesIn(folder: string): string[] {
+  return [...new Set(readdirSync(folder).flatMap((file) => /-([0-9a-f]{8})\b/.exec(file)?.[1] ?? []))];
 }
 
 /** Waits until everything that was written before this call is archived. */

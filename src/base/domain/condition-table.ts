@@ -116,7 +116,7 @@ export const conditionTable = {
     levels: { ageWarningHours: 26 },
     alerts: ["BackupOverdue", "RecoveryPointTooOld", "BackupFailing"],
   },
-  /** A leftover flag has stopped the backups, or would restore stale data. Warning: a flag contradicts the schedule. */
+  /** A leftover flag would restore stale data. Warning: a flag contradicts the schedule. */
   "backup-flags": { title: "Backup flags", page: backups, remedy: "Update or remove the flag." },
   /** The last verification of the backups has failed. */
   "backup-verification": {

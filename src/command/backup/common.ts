@@ -7,7 +7,7 @@ import type { WithQuery } from "../rest-operations";
 export const destinationTimeoutMs = 120_000;
 
 export const noScheduleText =
-  "no backups are scheduled; set a schedule with keelson backup schedule set --when hourly --log-interval 1m --to DESTINATION";
+  "no backups are scheduled; set a schedule with keelson backup schedule set --when hourly --to DESTINATION";
 
 export const seriesFlag = flag(
   matching("id", /^[0-9a-f]{8}$/, "a series ID, which has 8 hexadecimal digits"),

@@ -3,6 +3,7 @@ import {
   BadSchedule,
   checkSchedule,
   keepDefault,
+  logIntervalDefault,
   scheduleTexts,
   splitDestinations,
 } from "../../config/backups/schedule";
@@ -13,6 +14,7 @@ import { type Command, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
 import { flag, nonEmpty } from "../framework/flag";
+import { complain } from "../framework/output";
 import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
@@ -56,8 +58,9 @@ const setCommand = command({
   summary: "schedule backups, or change the schedule",
   details:
     "Settings that are not specified keep their current values. Each new destination is tested first. S3 endpoints " +
-    "and credentials come from the --s3-* flags of each member.",
-  examples: ["% --when daily --to s3://backups/prod", "% --log-interval 1m"],
+    "and credentials come from the --s3-* flags of each member. If backups are paused, because the cluster is a copy, " +
+    "they resume at the destinations in --to.",
+  examples: ["% --when daily --to s3://backups/prod", "% --log-interval 10s"],
   flags: {
     when: flag(
       nonEmpty("schedule"),
@@ -71,7 +74,7 @@ const setCommand = command({
     keep: flag(nonEmpty("rules"), `retention rules (initially ${keepDefault})`),
     "log-interval": flag(
       nonEmpty("duration"),
-      'how often to archive the log for point-in-time restores, or "off" (initially off)',
+      `how often to archive the log for point-in-time restores, or "off" (initially ${logIntervalDefault})`,
     ),
     "max-age": flag(
       nonEmpty("duration"),
@@ -105,6 +108,7 @@ const setCommand = command({
     const wanted: Partial<BackupScheduleJson> = { ...before, ...Object.fromEntries(given) };
     if (wanted.when === undefined || wanted.to === undefined)
       throw new BadUsage("a new schedule requires --when and --to");
+    if (to === undefined) await refuseIfPaused(remote);
     const { body } = await sendRequest(remote, {
       method: "PUT",
       path,
@@ -113,8 +117,16 @@ const setCommand = command({
       timeoutMinMs: destinationTimeoutMs,
     });
     printResult(flags, body, ...scheduleLines(body!));
+    for (const warning of body!.warnings ?? []) complain(safe(`warning: ${warning}`));
   },
 });
+
+/** Setting the schedule resumes paused backups, which a change of another setting must not do in passing. */
+async function refuseIfPaused(remote: Remote): Promise<void> {
+  const { body } = await sendRequest(remote, { method: "GET", path: "/backups/status" });
+  const paused = body!.destinations.find((one) => one.paused === true);
+  if (paused !== undefined) throw new Failure(1, safe(`--to is required: ${paused.problem}`));
+}
 
 /** Reports an invalid setting under the name of its flag. */
 function checked(schedule: BackupScheduleJson) {

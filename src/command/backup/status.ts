@@ -94,6 +94,7 @@ function doubtOf({ stale, checked, destinations }: BackupStatusJson): string | u
 function destinationLines(one: Destination, isConfirmed: boolean): string[] {
   const { newest, archivedUntil, recoveryPointAgeMs: ageMs, unencryptedBackups = 0 } = one;
   const { label, tone } = backupStateOf(one, isConfirmed);
+  const nextBackup = one.running ? "in progress" : timeOf(one.dueAt);
   const withAge = (time: string) => `${timeOf(time)} (${span(Date.now() - Date.parse(time))} ago)`;
   return [
     `${paint("bold", safe(one.destination))}: ${paint(styles[tone], label)}`,
@@ -107,7 +108,7 @@ function destinationLines(one: Destination, isConfirmed: boolean): string[] {
         newest && `${withAge(newest.takenAt)}, revision ${newest.revision}, ${bytes(Number(newest.bytes))}`,
       ],
       ["Log archived", one.unrestorable === true ? undefined : archivedUntil && withAge(archivedUntil)],
-      ["Next backup", one.running ? "in progress" : timeOf(one.dueAt)],
+      ["Next backup", one.paused ? undefined : nextBackup],
       [
         "Unencrypted",
         unencryptedBackups > 0 ? `${countOf(unencryptedBackups)} of the older backups` : undefined,

@@ -10,11 +10,17 @@ import { parseRetention } from "./retention";
 import { parseTiming, withCronKeyword } from "./cron";
 
 export const keepDefault = "last=3,hourly=24,daily=7,weekly=4";
+export const logIntervalDefault = "1m";
 const destinationsMax = 4;
 const textLengthMax = 200;
 
 /** Fields that are absent or empty get their defaults. */
-export type ScheduleInput = Pick<BackupSchedule, "when" | "to"> & Partial<BackupSchedule>;
+export type ScheduleInput = Pick<GivenSchedule, "when" | "to"> & Partial<GivenSchedule>;
+
+/** A valid schedule as flags or a file give it. Without `logInterval`, that is decided when it is stored. */
+export type GivenSchedule = Omit<BackupSchedule, "logInterval"> & {
+  readonly logInterval?: string | undefined;
+};
 
 export class BadSchedule extends Error {
   override readonly name = "BadSchedule";
@@ -27,8 +33,8 @@ export class BadSchedule extends Error {
   }
 }
 
-/** @throws {BadSchedule} */
-export function checkSchedule(input: ScheduleInput): BackupSchedule {
+/** An omitted log interval stays as in the `stored` schedule, so that the default changes none. @throws {BadSchedule} */
+export function checkSchedule(input: ScheduleInput, stored?: BackupSchedule): BackupSchedule {
   const checked = (
     field: Exclude<keyof BackupSchedule, "to">,
     fallback: string,
@@ -46,16 +52,24 @@ export function checkSchedule(input: ScheduleInput): BackupSchedule {
     when: checked("when", "", parseTiming),
     to: inField("to", () => checkDestinations(input.to)),
     keep: checked("keep", keepDefault, parseRetention),
-    logInterval: checked("logInterval", "off", (text) => checkDuration(text, "off")),
+    logInterval: checked("logInterval", stored?.logInterval ?? logIntervalDefault, (text) =>
+      checkDuration(text, "off"),
+    ),
     maxAge: checked("maxAge", "auto", (text) => checkDuration(text, "auto")),
   };
+}
+
+/** @throws {BadSchedule} */
+export function checkGivenSchedule(input: ScheduleInput): GivenSchedule {
+  const schedule = checkSchedule(input);
+  return input.logInterval?.trim() ? schedule : { ...schedule, logInterval: undefined };
 }
 
 /** The settings in words, for the console and the command line. */
 export function scheduleTexts({
   when,
   keep = keepDefault,
-  logInterval = "off",
+  logInterval = logIntervalDefault,
   maxAge = "auto",
 }: ScheduleInput) {
   const spanText = (text: string): string | undefined => {

@@ -6,7 +6,6 @@ const managedOnlyFlags = [
   "cluster-secret-file",
   "force-new-cluster-on",
   "restore-from-file",
-  "prevent-empty-start",
 ] as const;
 const firstStartFlags = ["initial-cluster", "initial-cluster-state", "join", "discovery-srv"] as const;
 

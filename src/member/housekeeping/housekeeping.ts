@@ -7,7 +7,7 @@ import { attempt } from "../../base/attempt";
 import type { EntryCompressor } from "../../base/compression/entry-compressor";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import type { LogIndex, Term } from "../../base/ids";
-import { type Records, storedSchedule } from "../../state/backup-records";
+import { activeDestinations, type Records, storedSchedule } from "../../state/backup-records";
 import type { Uses } from "../parts";
 import type { DatabaseImage, DatabaseJobs, GraftOutcome, RowReader, SnapshotFile } from "../../storage/ports";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
@@ -361,5 +361,7 @@ const heldLogBytesMax = 1024 ** 3;
 function holdsLogForArchive(records: Records, logBytes: number, isDiskTight: boolean): boolean {
   if (isDiskTight || logBytes >= heldLogBytesMax) return false;
   // Nothing is archived under a schedule that cannot be read. The backup status reports it.
-  return attempt(() => (storedSchedule(records)?.schedule?.logInterval ?? "off") !== "off") ?? false;
+  const isArchiving = (): boolean =>
+    activeDestinations(records).length > 0 && storedSchedule(records)?.schedule?.logInterval !== "off";
+  return attempt(isArchiving) ?? false;
 }

@@ -234,6 +234,8 @@ const OverviewShape = named("Overview", {
         "The highest recoveryPointAgeMs of the backup destinations, if all have one.",
       ),
       problem: Type.Optional(oneOf(backupProblems)),
+      paused: field.optionalBoolean("True if backups are paused, because the cluster is a copy."),
+      logArchiveOff: field.optionalBoolean("True if the log is not archived."),
       encrypted: field.optionalBoolean("True if new backups are encrypted; otherwise omitted."),
       unencryptedBackups: field.optionalInteger(
         "Number of older, unencrypted backups. Present only if encrypted is true.",

@@ -72,7 +72,8 @@ export async function runManagedServer(
     waitingApis.open();
     await handleOtherData(options, host, events);
     if (managed.isSecure) rememberSecure(options, host);
-    const restoreIo = await openRestoreIo({ ...options, keyRing: host.keyRing }, host.log, () =>
+    const { keyRing, ports, log } = host;
+    const restoreIo = await openRestoreIo({ ...options, keyRing }, ports.applyFile?.setup, log, () =>
       events.progressed?.(),
     );
     await new ManagedServer(options, host, events, waitingApis, { managed, secrets, restoreIo }).run();

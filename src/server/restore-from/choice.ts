@@ -8,6 +8,7 @@ const ChoiceShape = Type.Object({
   point: ExactPointShape,
   ancestors: Type.Array(AncestorShape),
   restored: RestoredShape,
+  isCopy: optional(Type.Boolean()),
   lastRecipients: optional(LastRecipientsShape),
 });
 export type Choice = JsonOf<typeof ChoiceShape>;

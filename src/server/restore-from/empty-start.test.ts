@@ -12,7 +12,11 @@ for (const name of ["data", "empty", "used"]) mkdirSync(join(root, name));
 writeFileSync(join(root, "used", "20300102T030405Z-1a2b3c4d-5e6f70.db"), "");
 
 const obstacleAt = (name: string) =>
-  emptyStartCheck({ preventEmptyStart: [join(root, name)], s3, dataDirectory }, systemClock)();
+  emptyStartCheck(
+    [join(root, name)],
+    { preventEmptyStart: [join(root, name)], s3, dataDirectory },
+    systemClock,
+  )();
 
 test("an empty cluster forms beside an empty backup directory, but not beside backups", async () => {
   expect(await obstacleAt("empty")).toBeUndefined();
@@ -20,6 +24,13 @@ test("an empty cluster forms beside an empty backup directory, but not beside ba
     cause: "has-backups",
     message: expect.stringContaining("contains backups, so an empty cluster is not created"),
   });
+});
+
+test("the member's own destination need not exist yet", async () => {
+  const options = { preventEmptyStart: undefined, s3, dataDirectory };
+  const obstacleBeside = (name: string) => emptyStartCheck([join(root, name)], options, systemClock)();
+  expect(await obstacleBeside("missing/below")).toBeUndefined();
+  expect(await obstacleBeside("used")).toMatchObject({ cause: "has-backups" });
 });
 
 test.each(["missing", "missing/below", "empty/below"])(

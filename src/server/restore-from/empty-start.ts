@@ -1,6 +1,10 @@
-/** `--prevent-empty-start`. After a total loss, members often restart before anybody can ask for a restore. */
+/**
+ * Keeps an empty cluster from forming beside backups (`--prevent-empty-start`). After a total loss, members often restart
+ * before anybody can ask for a restore.
+ */
 import { basename, dirname, resolve } from "node:path";
 import { publicText } from "../../base/text/public-text";
+import { BackupError } from "../../destination/backup-error";
 import { parseFileName } from "../../destination/destination";
 import { openStore } from "../../destination/open-store";
 import type { Store } from "../../destination/store";
@@ -13,7 +17,7 @@ const recheckMs = 5_000;
 /** The systemd unit of release 0.3.0 names this directory, but does not create it. */
 const unitDestination = "/var/backups/keelson";
 
-export const containsBackups = publicText` contains backups, so an empty cluster is not created; restore them with --restore-from, or remove --prevent-empty-start`;
+export const containsBackups = publicText` contains backups, so an empty cluster is not created; restore them with --restore-from, or set --prevent-empty-start=off to start empty`;
 
 const obstacleOf = (message: string): Waiting => ({ reason: "restore", message });
 
@@ -21,6 +25,7 @@ type Options = Pick<ServerOptions, "preventEmptyStart" | "s3" | "dataDirectory">
 
 /** Returns the function for `NodeIo.checkEmptyStart`. */
 export function emptyStartCheck(
+  destinations: readonly string[],
   options: Options,
   clock: Pick<Clock, "monotonicMs">,
 ): () => Promise<Waiting | undefined> {
@@ -28,12 +33,15 @@ export function emptyStartCheck(
   const stores = new Map<string, Store>();
   const storeAt = (path: string) => stores.getOrInsertComputed(path, () => openStore(path, options.s3));
   const dataDirectory = resolve(options.dataDirectory);
+  // A new cluster's own destination need not exist yet. One that the flag names is expected to.
+  const mayBeMissing = options.preventEmptyStart === undefined;
 
   async function obstacleAt(destination: string): Promise<Waiting | undefined> {
     const store = storeAt(destination);
     try {
       if (store.locate !== undefined && (await store.locate(false)) === undefined) {
-        if (destination === unitDestination || (await isOnOwnVolume(destination))) return undefined;
+        if (mayBeMissing || destination === unitDestination || (await isOnOwnVolume(destination)))
+          return undefined;
         return obstacleOf(
           `--prevent-empty-start: ${destination} does not exist, so it cannot be checked for backups; mount its ` +
             "file system or, for a new cluster, create the directory",
@@ -42,6 +50,7 @@ export function emptyStartCheck(
       if (!(await store.list("")).some((file) => parseFileName(file) !== undefined)) return undefined;
       return { ...obstacleOf(destination + containsBackups), cause: "has-backups" };
     } catch (error) {
+      if (mayBeMissing && error instanceof BackupError && error.s3Code === "NoSuchBucket") return undefined;
       return obstacleOf(
         `--prevent-empty-start: cannot check whether ${destination} contains backups: ${messageOf(error)}`,
       );
@@ -62,7 +71,7 @@ export function emptyStartCheck(
   let last: { readonly obstacle: Waiting | undefined; readonly atMs: number } | undefined;
   return async () => {
     if (last === undefined || clock.monotonicMs() >= last.atMs + recheckMs) {
-      const obstacles = await Promise.all(options.preventEmptyStart.map(obstacleAt));
+      const obstacles = await Promise.all(destinations.map(obstacleAt));
       last = { obstacle: obstacles.find((one) => one !== undefined), atMs: clock.monotonicMs() };
     }
     return last.obstacle;

@@ -1,21 +1,35 @@
-/** Loads the code of `--restore-from` and its relatives only if one of the flags is set. */
+/** Loads the code of `--restore-from` and its relatives only if a setting needs it. */
 import type { Logger } from "../../base/log";
 import type { ServerOptions } from "../../config/server-options";
 import { systemClock } from "../../base/system";
 import { removeUnfinished } from "../../bootstrap/first-state";
 import type { NodeIo } from "../../bootstrap/managed/io";
+import type { Setup } from "../../service/setup/setup";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 
 export type RestoreIo = Pick<NodeIo, "restore" | "checkEmptyStart">;
 
+/** The destinations whose backups keep this member from founding an empty cluster. */
+export function guardedDestinations(
+  { preventEmptyStart, backupSchedule, standby }: ServerOptions,
+  setup: Setup | undefined,
+): readonly string[] {
+  if (preventEmptyStart !== undefined) return preventEmptyStart;
+  // A standby gets its data from its source.
+  if (standby !== undefined || backupSchedule === "off") return [];
+  return backupSchedule?.to ?? setup?.backup?.to ?? [];
+}
+
 /** The data directory must be locked. With `--restore-from-file`, each access to `restore` can give another value. */
 export async function openRestoreIo(
   options: ServerOptions & { readonly keyRing: KeyRing },
+  setup: Setup | undefined,
   log: Logger,
   progressed: () => void,
 ): Promise<RestoreIo> {
-  const { restoreFrom, restoreFromFile, preventEmptyStart } = options;
-  if ((restoreFrom ?? restoreFromFile ?? preventEmptyStart[0]) === undefined) return {};
+  const { restoreFrom, restoreFromFile } = options;
+  const guarded = guardedDestinations(options, setup);
+  if ((restoreFrom ?? restoreFromFile ?? guarded[0]) === undefined) return {};
   const [{ Restorer }, { RestoreFile }, { emptyStartCheck }] = await Promise.all([
     import("./restorer"),
     import("./restore-file"),
@@ -32,6 +46,6 @@ export async function openRestoreIo(
     get restore() {
       return fixed ?? file?.hook;
     },
-    checkEmptyStart: emptyStartCheck(options, systemClock),
+    checkEmptyStart: emptyStartCheck(guarded, options, systemClock),
   };
 }

@@ -4,7 +4,7 @@ import { pause } from "../../destination/ask-again";
 import { BackupError, isDamage, type RestoreFlag } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
 import { hasEncryptedFiles } from "../../backup/encryption";
-import type { BackupSchedule, RestoreSource, S3Settings } from "../../destination/options";
+import type { RestoreSource, S3Settings } from "../../destination/options";
 import { planRecovery, type Recovery, type Trial } from "../../backup/recovery";
 import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
 import { openStore } from "../../destination/open-store";
@@ -33,7 +33,7 @@ const unencryptedDirectory =
 interface RestorerOptions extends Omit<MemberPlaces, "dataKeys"> {
   readonly keyRing?: KeyRing | undefined;
   readonly s3: S3Settings;
-  readonly backupSchedule?: BackupSchedule | "off" | undefined;
+  readonly backupSchedule?: object | "off" | undefined;
   /** Set by `--standby-of`. */
   readonly standby?: object | undefined;
   readonly restoreIdentityFile?: string | undefined;
@@ -108,7 +108,7 @@ export class Restorer implements RestoreHook {
       time: standbyUntilMs === undefined ? time : new Date(standbyUntilMs).toISOString(),
       newRevision,
     };
-    return choiceCodec.encode({ point, ancestors, restored, lastRecipients });
+    return choiceCodec.encode({ point, ancestors, restored, isCopy: this.#isTest, lastRecipients });
   }
 
   #mayContinue({ plan }: Recovery): boolean {

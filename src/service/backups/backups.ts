@@ -2,6 +2,7 @@
 import type { Call } from "../../api/call";
 import { thisMember } from "../../api/caller";
 import { BackupError, MissingIdentity } from "../../destination/backup-error";
+import type { Site } from "../../backup/copies";
 import type { Destinations, Listing } from "../../backup/destinations";
 import type { Fetched } from "../../backup/fetch-worker";
 import type { DestinationHealth } from "../../backup/health";
@@ -9,6 +10,7 @@ import { RecoveryPoints } from "../../backup/recovery-point";
 import {
   backupProgressKind,
   backupScheduleKind,
+  isPaused,
   lineOf,
   scheduleName,
   storedProgress,
@@ -37,16 +39,17 @@ import { RecordService } from "../records";
 import { IdentityError } from "../restore/identities";
 import type { FileSource } from "../restore/previews";
 import { watchBackupFlags } from "./flag-check";
-import type { Flags } from "./flag-conflicts";
+import { emptyStartWarnings, type Flags } from "./flag-conflicts";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
-import { originOf } from "./origin";
+import { forcedAtIndexOf, siteOf } from "./origin";
+import { pauseIfCopied, resume } from "./progress-writes";
 import { olderMemberProblem, RecipientFlags } from "./recipient-flags";
 import { type RecentListing, RecentListings } from "./recent-listings";
 import { type FlagParts, ScheduleFlags } from "./schedule-flags";
 import { scheduleWrites } from "./schedule-writes";
 import type { Scheduler, SchedulerParts } from "./scheduler";
 import type { TrialParts } from "./trial-restores";
-import { type BackupFlags, backupFlagsMethod } from "./voter-flags";
+import { askVoters, type BackupFlags, backupFlagsMethod, sitesIn } from "./voter-flags";
 
 export type { RestorePoint };
 
@@ -90,12 +93,16 @@ export class Backups {
   readonly #points: RecoveryPoints;
   #destinations: Destinations | undefined;
   #scheduler: Scheduler | undefined;
+  #site: Site | undefined;
 
   constructor(
-    private readonly parts: Omit<SchedulerParts, "rng" | "origin" | "pin"> & TrialParts & FlagParts,
+    private readonly parts: Omit<SchedulerParts, "rng" | "askSites" | "pin"> & TrialParts & FlagParts,
     private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
       Partial<Pick<ServerOptions, "restoreIdentityFile">> &
-      Flags,
+      Flags & {
+        /** The destinations whose backups would keep this member from starting empty. */
+        readonly guarded?: readonly string[];
+      },
   ) {
     const { member, log } = parts;
     this.#records = new RecordService(member);
@@ -190,21 +197,27 @@ export class Backups {
   /**
    * Stores the schedule after testing that each new destination is usable. With `ifVersion`, the stored
    * schedule must still have that version. Without `input.recipients`, the recipients stay as they are.
+   * Backups to the schedule's destinations resume if they were paused.
    * @throws {BadSchedule}
    */
   async setSchedule(
     input: ScheduleInput & { readonly recipients?: readonly string[] | undefined },
     ifVersion: number | undefined,
     call: Call,
-  ): Promise<BackupSchedule> {
-    const schedule = checkSchedule(input);
+  ): Promise<{ readonly schedule: BackupSchedule; readonly warnings: string[] }> {
+    const { member } = this.parts;
+    const schedule = checkSchedule(input, await this.schedule());
     const recipients = input.recipients && checkRecipients(input.recipients);
     await this.probe(schedule);
-    const isSupported = this.parts.member.state.featureLevel >= encryptedBackupsLevel;
+    const isSupported = member.state.featureLevel >= encryptedBackupsLevel;
     if (!isSupported && recipients?.[0] !== undefined)
       throw new BadSchedule("recipients", olderMemberProblem);
     await this.#store({ schedule, ...(isSupported && recipients && { recipients }) }, call, ifVersion);
-    return schedule;
+    const voters = await askVoters(member);
+    // Otherwise the leader of a copy that has just started would pause the backups afterward.
+    await pauseIfCopied(member, systemRng, sitesIn(voters));
+    await resume(member, systemRng, schedule.to);
+    return { schedule, warnings: emptyStartWarnings(schedule, voters) };
   }
 
   /** Tests each destination that is not in the stored schedule. @throws {BadSchedule} */
@@ -270,7 +283,8 @@ export class Backups {
 
   /** The series that this cluster writes to a destination, if any. */
   seriesAt(destination: string): string | undefined {
-    return storedProgress(this.parts.member.state.namedRecords, destination)?.series;
+    const progress = storedProgress(this.parts.member.state.namedRecords, destination);
+    return isPaused(progress) ? undefined : progress?.series;
   }
 
   /** That series and its ancestors, nearest first. Empty if this cluster writes none there. */
@@ -476,13 +490,17 @@ export class Backups {
     return storedRecipients(this.parts.member.state.namedRecords);
   }
 
-  #ownFlags(): BackupFlags {
+  async #ownFlags(): Promise<BackupFlags> {
+    const site = (this.#site ??= await siteOf(this.parts.member.options.dataDirectory));
+    const { guarded = [], restoreFrom } = this.options;
     const { vote: schedule, isSuspended } = this.#scheduleFlags;
     const { vote: recipients } = this.#recipientFlags;
     return {
       ...(schedule !== undefined && { schedule }),
       ...(recipients !== undefined && { recipients }),
       isSuspended,
+      site,
+      guarded: guarded.concat(restoreFrom?.destination ?? []),
     };
   }
 
@@ -524,11 +542,11 @@ export class Backups {
   async #loadScheduler(): Promise<Scheduler> {
     if (this.#scheduler !== undefined) return this.#scheduler;
     const { member } = this.parts;
-    const [loaded, trials, destinations, origin] = await Promise.all([
+    const [loaded, trials, destinations, forcedAtIndex] = await Promise.all([
       import("./scheduler"),
       import("./trial-restores"),
       this.#loadDestinations(),
-      originOf(member),
+      forcedAtIndexOf(member.options.dataDirectory),
     ]);
     if (this.#scheduler !== undefined) return this.#scheduler;
     new trials.TrialRestores(this.parts, destinations, this.options.restoreIdentityFile).start();
@@ -540,7 +558,8 @@ export class Backups {
     const parts = {
       ...this.parts,
       rng: systemRng,
-      origin,
+      forcedAtIndex,
+      askSites: async () => sitesIn(await askVoters(member)),
       uploadProblem,
       suspensionOf: (destination: string) => this.#scheduleFlags.suspensionOf(destination),
       pin: () => member.storage.snapshots.pin(undefined, "sequential"),

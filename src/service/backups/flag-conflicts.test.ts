@@ -16,7 +16,6 @@ const stale: Flags = { ...unguarded, restoreFrom: { destination: "/old" } };
 
 // Most rows also meet the conditions of later rows, and so show the precedence.
 test.each<[text: string, Records, Flags, Objectors, isAdvisory: boolean]>([
-  ["off has stopped the backups", recordsOf({ setAtMs: 0, isOffInDoubt: true }), stale, both, false],
   ["have not replaced the schedule", unscheduled, {}, both, true],
   ["would restore stale data", moved, stale, both, false],
   ["--restore-from names", scheduled, stale, both, true],

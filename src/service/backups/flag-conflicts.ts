@@ -1,5 +1,6 @@
 /** Decides whether the flags of one member contradict the replicated backup schedule. */
 import { type Condition, failed, warning } from "../../base/domain/condition";
+import { shellQuoted } from "../../base/text/shell-words";
 import type { ServerOptions } from "../../config/server-options";
 import {
   type BackupSchedule,
@@ -8,6 +9,7 @@ import {
   storedSchedule,
 } from "../../state/backup-records";
 import { objectionText } from "./flag-rules";
+import type { Voter } from "./voter-flags";
 
 export type Flags = Partial<
   Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
@@ -21,20 +23,14 @@ const setIt = "Set the flag to a scheduled destination, or remove it.";
 
 /** Returns the first conflict that applies, or undefined if there is none. */
 export function judgeFlags(records: Records, flags: Flags, objectors: Objectors): Condition | undefined {
-  const { schedule, isOffInDoubt } = storedSchedule(records) ?? {};
-  if (schedule === undefined) return isOffInDoubt ? forgottenOff() : pendingFirstSchedule(flags, objectors);
+  const { schedule } = storedSchedule(records) ?? {};
+  if (schedule === undefined) return pendingFirstSchedule(flags, objectors);
   return (
     staleRestoreSource(flags, schedule, records) ??
     unguardedEmptyStart(flags, schedule) ??
     pendingChange(flags, objectors) ??
     overriddenOff(flags)
   );
-}
-
-/** `--backup-schedule off` takes effect again after the data is copied or restored, but may have been left set by mistake. */
-function forgottenOff(): Condition {
-  const text = "--backup-schedule off has stopped the backups, because the data was copied or restored.";
-  return failed(name, text, "Unless this is a test cluster, remove the flag and set the schedule again.");
 }
 
 /** Without a stored schedule, `--backup-schedule off` and recipient changes have no effect, so they are not reported. */
@@ -67,6 +63,15 @@ function unguardedEmptyStart(
   return warning(name, text, "Set the flag to a scheduled destination.");
 }
 
+/** The schedule is lost with the members' data, so only their flags can lead them to the backups. */
+export function emptyStartWarnings({ to }: BackupSchedule, voters: readonly Voter[]): string[] {
+  if (voters.some(({ flags }) => flags?.guarded?.some((destination) => to.includes(destination)))) return [];
+  const flag = `--prevent-empty-start=${shellQuoted(to[0]!)}`;
+  return [
+    `After a total loss, the members would start empty beside these backups. Start each of them with ${flag}.`,
+  ];
+}
+
 /** A flag that replaces a stored value is pending until all voters have it (`flag-rules.ts`). */
 function pendingChange(
   { backupSchedule }: Flags,
@@ -88,6 +93,6 @@ function pendingChange(
 function overriddenOff({ backupSchedule }: Flags): Condition | undefined {
   if (backupSchedule !== "off") return undefined;
   const text =
-    "--backup-schedule off is overridden by a later schedule, but would stop backups after a recovery.";
+    "--backup-schedule off is overridden by a later schedule, but would pause backups after a recovery.";
   return warning(name, text, "Remove the flag.");
 }

@@ -27,7 +27,7 @@ export class FlagUse {
   constructor(
     private readonly member: MemberWith<"cluster" | "state">,
     private readonly setting: keyof typeof fieldsOf,
-    private readonly text: string,
+    private readonly textOf: () => string,
     /** Fails if the stored schedule has changed since the call began. */
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
   ) {}
@@ -49,7 +49,8 @@ export class FlagUse {
 
   /** Records the flags as used, and leaves the setting as it is. */
   async record(): Promise<void> {
-    const { member, setting, text } = this;
+    const { member, setting } = this;
+    const text = this.textOf();
     if (this.#isOnlyValue) return;
     const isUnanimous = (await askVoters(member)).every(({ flags }) => flags?.[setting] === text);
     const fields = fieldsOf[setting];
@@ -60,12 +61,12 @@ export class FlagUse {
 
   get #isRecorded(): boolean {
     const { latest, others } = this.#stored;
-    return latest === this.text || others.includes(this.text);
+    return [latest, ...others].includes(this.textOf());
   }
 
   get #isOnlyValue(): boolean {
     const { latest, others } = this.#stored;
-    return latest === this.text && others.length === 0;
+    return latest === this.textOf() && others.length === 0;
   }
 
   get #stored(): Stored {

@@ -2,10 +2,10 @@
 import { thisMember } from "../../api/caller";
 import type { Destinations } from "../../backup/destinations";
 import { recipientsIn } from "../../backup/last-recipients";
-import type { Origin } from "../../backup/leader";
 import { movedMarkOf } from "../../backup/manifest";
 import { whyNotOwn } from "../../backup/ownership";
 import { messageOf } from "../../base/errors";
+import type { LogIndex } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import {
@@ -18,14 +18,18 @@ import {
 import type { NamedRecord } from "../../state/database/named-records";
 import { RecordService } from "../records";
 
-type Parts = { member: MemberWith<"requests" | "state" | "time">; origin: Origin; log: Pick<Logger, "warn"> };
+interface Parts {
+  readonly member: MemberWith<"requests" | "state" | "time">;
+  readonly forcedAtIndex?: LogIndex | undefined;
+  readonly log: Pick<Logger, "warn">;
+}
 
 const repeatMs = 10 * 60_000;
 const markText = "After this backup, the cluster continued its backups at another destination.\n";
 
 /** Returns the function that the leader calls at each tick, with the scheduled destinations. */
 export function formerDestinationCheck(
-  { member, origin, log }: Parts,
+  { member, forcedAtIndex, log }: Parts,
   destinations: Pick<Destinations, "catalog">,
   rememberReplaced: (checksums: number[]) => Promise<void>,
 ) {
@@ -42,7 +46,7 @@ export function formerDestinationCheck(
         (one) => !one.encryption && lineOf(value).some(({ series }) => series === one.series),
       ).length;
       // A copy must not mark production's series. If the destination was added again, `value` lacks the new claim.
-      const mark = own[0] && !whyNotOwn(value, own, origin, state.appliedIndex) && movedMarkOf(own[0]);
+      const mark = own[0] && !whyNotOwn(value, own, state.appliedIndex, forcedAtIndex) && movedMarkOf(own[0]);
       if (mark) await rememberReplaced(recipientsIn(own));
       if (mark && !(await catalog.store.list("")).includes(mark))
         await catalog.store.write(mark, [Buffer.from(markText)]);

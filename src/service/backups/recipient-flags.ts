@@ -40,7 +40,7 @@ export class RecipientFlags {
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
   ) {
     this.text = wanted?.join();
-    this.#use = wanted && new FlagUse(parts.member, "recipients", wanted.join(), store);
+    this.#use = wanted && new FlagUse(parts.member, "recipients", () => wanted.join(), store);
     this.#isPending = wanted !== undefined && wanted.length > 0;
     this.settled = new Promise((settle) => {
       if (wanted === undefined) settle();

@@ -3,38 +3,27 @@
  * are _pending_, and this member writes only to the destinations that they name. The same flag values are applied only
  * once, so that a restart does not undo edits made through REST or the console.
  */
-import type { Origin } from "../../backup/leader";
-import { whyNotOwn, withOrigin } from "../../backup/ownership";
 import { isRefusal, messageOf } from "../../base/errors";
+import { checkSchedule } from "../../config/backups/schedule";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
-import { storedProgress, type StoredSchedule, storedSchedule } from "../../state/backup-records";
+import { type StoredSchedule, storedSchedule } from "../../state/backup-records";
 import { effectOf, objectionText, objectorsOf } from "./flag-rules";
 import { FlagUse } from "./flag-use";
 import { HandOver } from "./hand-over";
-import { machineId, originOf } from "./origin";
 import type { SchedulerParts } from "./scheduler";
 import { askVoters } from "./voter-flags";
 
 export type FlagParts = Pick<SchedulerParts, "member" | "log"> & {
   readonly member: MemberWith<"leaderTransfer">;
 };
-type State = SchedulerParts["member"]["state"];
 
 /** The first rounds are quick, because members that start together wait for each other. */
 const firstRoundMs = 100;
 const roundMsMax = 2_000;
 const offFlags = JSON.stringify("off");
 
-/** Where this member runs. `place` identifies its directory and machine if it has `off`, and is empty otherwise. */
-interface Site {
-  readonly origin: Origin;
-  readonly place: string;
-}
-
 export class ScheduleFlags {
-  /** The flags in the form in which they are stored and compared. Undefined if there are none. */
-  readonly text: string | undefined;
   /** The voters that the pending flags are waiting for. */
   objectors: readonly string[] = [];
   readonly #handOver: HandOver;
@@ -43,7 +32,6 @@ export class ScheduleFlags {
   /** Until it has caught up, the member may see earlier states of the record. */
   #hasCaughtUp = false;
   #wasApplied = false;
-  #isSiteRecorded = false;
 
   constructor(
     private readonly parts: FlagParts,
@@ -51,14 +39,27 @@ export class ScheduleFlags {
     /** Fails if the stored schedule has changed since the call began. */
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
   ) {
-    this.text = JSON.stringify(wanted);
     this.#handOver = new HandOver(parts.member, parts.log);
-    this.#use = this.#schedule && new FlagUse(parts.member, "schedule", this.text, store);
+    if (typeof wanted === "object")
+      this.#use = new FlagUse(parts.member, "schedule", () => this.#text!, store);
+  }
+
+  /**
+   * The flags in the form in which they are stored and compared. Undefined if there are none. Flags without a log interval
+   * equal recorded ones with any interval.
+   */
+  get #text(): string | undefined {
+    const { wanted } = this;
+    if (typeof wanted !== "object" || wanted.logInterval !== undefined) return JSON.stringify(wanted);
+    const { flags, otherFlags = [] } = this.#stored ?? {};
+    const recorded = flags === undefined || flags === offFlags ? otherFlags : [flags, ...otherFlags];
+    const isSame = (text: string) => Bun.deepEquals({ ...JSON.parse(text), logInterval: undefined }, wanted);
+    return recorded.find(isSame) ?? JSON.stringify(this.#schedule);
   }
 
   /** The flags reported to other voters. Withheld until an override is recorded, so that nobody applies them meanwhile. */
   get vote(): string | undefined {
-    return this.#use?.isOverridden === true ? undefined : this.text;
+    return this.#use?.isOverridden === true ? undefined : this.#text;
   }
 
   /** Why this member must not write to a destination, or delete from it. Undefined if it may. */
@@ -89,17 +90,15 @@ export class ScheduleFlags {
 
   async #run(onChecked: () => void): Promise<void> {
     const { member, log } = this.parts;
-    if (this.wanted === undefined && this.#stored?.flags !== offFlags) return;
+    if (this.wanted === undefined) return;
     // Another member may apply the same flags, and an operator may edit the schedule before the next round.
     member.state.onRecordChange(() => queueMicrotask(() => this.#noteRemoval()));
-    let site: Site | undefined;
     let hasWarned = false;
     for (let pauseMs = firstRoundMs; !member.stopping; pauseMs = Math.min(2 * pauseMs, roundMsMax)) {
       try {
-        site ??= await this.#findSite();
         if (!this.#hasCaughtUp) await member.linearizable();
         this.#hasCaughtUp = true;
-        await this.#round(site);
+        await this.#round();
         onChecked();
         if (this.wanted !== "off" && !this.#isPending) return;
       } catch (error) {
@@ -112,34 +111,28 @@ export class ScheduleFlags {
     }
   }
 
-  async #findSite(): Promise<Site> {
-    const origin = await originOf(this.parts.member);
-    return { origin, place: this.wanted === "off" ? origin.directory + (await machineId()) : "" };
-  }
-
   #noteRemoval(): void {
     const { flags, schedule } = this.#stored ?? {};
     if (this.#hasCaughtUp && this.wanted === "off" && flags === offFlags && schedule === undefined)
       this.#wasApplied = true;
   }
 
-  async #round(site: Site): Promise<void> {
-    if (this.#needsStoring(site)) {
+  async #round(): Promise<void> {
+    if (this.#needsStoring()) {
       const voters = await askVoters(this.parts.member);
-      if (this.#needsStoring(site)) {
+      if (this.#needsStoring()) {
         const effect = isTurnedOff(this.#stored)
           ? "replaces"
           : effectOf(this.#stored?.schedule, this.#schedule);
-        this.#waitFor(objectorsOf(effect, "schedule", this.text, voters));
+        this.#waitFor(objectorsOf(effect, "schedule", this.#text, voters));
         if (this.objectors.length > 0) return this.#handOver.check(this.isSuspended, voters);
-        await this.#apply(site);
+        await this.#apply();
       }
     }
     if (this.#use !== undefined) await this.#recordUse(this.#use);
     this.objectors = [];
     if (!this.#wasApplied) this.#warnIfOverridden();
     this.#wasApplied = true;
-    if (this.#schedule === undefined && !this.#isSiteRecorded) await this.#recordSite(site);
   }
 
   async #recordUse(use: FlagUse): Promise<void> {
@@ -148,21 +141,16 @@ export class ScheduleFlags {
     if (isNew) this.parts.log.info("backup schedule set from flags", { schedule: this.wanted });
   }
 
-  async #recordSite(site: Site): Promise<void> {
-    if (this.#stored?.offDirectories?.[site.origin.member] !== site.place)
-      await this.store({ offDirectories: this.#offDirectoriesWith(site) });
-    this.#isSiteRecorded = true;
-  }
-
   get #schedule(): StoredSchedule["schedule"] {
-    return this.wanted === "off" ? undefined : this.wanted;
+    return typeof this.wanted === "object" ? checkSchedule(this.wanted, this.#stored?.schedule) : undefined;
   }
 
-  #needsStoring(site: Site): boolean {
-    if (this.wanted === undefined || !this.#isPending) return false;
+  #needsStoring(): boolean {
+    if (!this.#isPending) return false;
     const stored = this.#stored;
-    if (this.#use !== undefined) return !this.#use.isUsed && !Bun.deepEquals(stored?.schedule, this.wanted);
-    return stored?.flags !== offFlags || isOffNew(this.parts.member.state, stored, site);
+    if (this.#use !== undefined)
+      return !this.#use.isUsed && !Bun.deepEquals(stored?.schedule, this.#schedule);
+    return stored?.flags !== offFlags;
   }
 
   #waitFor(objectors: readonly string[]): void {
@@ -174,28 +162,15 @@ export class ScheduleFlags {
     this.#use?.noteWaiting();
   }
 
-  async #apply(site: Site): Promise<void> {
-    const { flags, offDirectories: before = {} } = this.#stored ?? {};
-    const isRepeated = flags === this.text;
-    // Unless the members are known to have dropped the flag, this may be production after a move or a recovery.
-    const wasDropped = Object.keys(before).length > 0 && Object.values(before).join("") === "";
-    await this.store({
-      schedule: this.#schedule,
-      flags: this.text,
-      otherFlags: undefined,
-      offDirectories: this.#offDirectoriesWith(site),
-      isOffInDoubt: isRepeated && !wasDropped,
-    });
-    this.parts.log[isRepeated ? "warn" : "info"]("backup schedule set from flags", { schedule: this.wanted });
-  }
-
-  #offDirectoriesWith({ origin, place }: Site): Record<string, string> {
-    return withOrigin(this.#stored?.offDirectories, { ...origin, directory: place });
+  async #apply(): Promise<void> {
+    const schedule = this.#schedule;
+    await this.store({ schedule, flags: this.#text, otherFlags: undefined });
+    this.parts.log.info("backup schedule set from flags", { schedule: schedule ?? "off" });
   }
 
   #warnIfOverridden(): void {
     const schedule = this.#stored?.schedule;
-    if (this.wanted === undefined || Bun.deepEquals(schedule, this.#schedule)) return;
+    if (Bun.deepEquals(schedule, this.#schedule)) return;
     this.parts.log.warn("ignoring the backup flags: the schedule was changed after the flags were applied", {
       schedule: schedule ?? "off",
     });
@@ -205,16 +180,4 @@ export class ScheduleFlags {
 /** Whether backups were turned off by flags, or after flags had set them. One member's older or newer flags must not undo that. */
 function isTurnedOff(stored: StoredSchedule | undefined): boolean {
   return (stored?.flags ?? stored?.otherFlags) !== undefined && stored?.schedule === undefined;
-}
-
-/** A copy inherits the record that `off` was applied. So it counts only on the same machine and data directory. */
-function isOffNew(state: State, stored: StoredSchedule, { origin, place }: Site): boolean {
-  const { schedule, offDirectories } = stored;
-  if (schedule === undefined) return false;
-  const series = schedule.to.flatMap((to) => storedProgress(state.namedRecords, to) ?? []);
-  // A restored cluster has no series yet.
-  if (series.length === 0) return true;
-  const known = offDirectories?.[origin.member];
-  if (known !== undefined) return known !== place;
-  return series.some((progress) => whyNotOwn(progress, [], origin, state.appliedIndex) !== undefined);
 }

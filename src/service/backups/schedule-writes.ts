@@ -30,8 +30,9 @@ export function scheduleWrites(
   const restarts = added.flatMap((to) => {
     const record = records.get(backupProgressKind, to);
     if (record?.value.claims === undefined) return [];
-    const { series, beganAtIndex, ancestors, claims, directories } = record.value;
-    return [{ ...record, value: { series, beganAtMs: nowMs, beganAtIndex, ancestors, claims, directories } }];
+    const { series, beganAtIndex, ancestors, claims, standing, directories, machines } = record.value;
+    const kept = { series, beganAtIndex, ancestors, claims, standing, directories, machines };
+    return [{ ...record, value: { ...kept, beganAtMs: nowMs } }];
   });
   return { stored, restarts };
 }

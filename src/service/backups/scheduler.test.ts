@@ -42,7 +42,7 @@ test("a follower keeps the entries that the leader has not archived", () => {
   const ports = {
     clock,
     rng: new SeededRng(1),
-    origin: { member: "1", directory: "" },
+    askSites: async () => [],
     pin: () => member.storage.snapshots.pin(),
   };
   new Scheduler({ member, ...ports, log: silentLogger, count() {} }, destinations).tick();
@@ -96,7 +96,7 @@ test("a follower stores the recipients from its restore if the leader does not",
   );
   const lastRecipients = { recipients: ["later"], recipientChanges: 1, takenAtMs: 1 };
   Object.defineProperty(member.state, "lineage", { value: { ancestors: [], lastRecipients } });
-  const ports = { clock, rng: new SeededRng(1), origin: { member: "1", directory: "" }, log: silentLogger };
+  const ports = { clock, rng: new SeededRng(1), askSites: async () => [], log: silentLogger };
   const unused = () => expect.unreachable();
   new Scheduler({ member, ...ports, pin: unused, count() {} }, { catalog: unused }).tick();
   clock.run(1_000);

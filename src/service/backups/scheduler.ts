@@ -4,16 +4,18 @@
  * no timer.
  */
 import { thisMember } from "../../api/caller";
+import { pauseText, type VoterSite } from "../../backup/copies";
 import type { Destinations } from "../../backup/destinations";
 import { BackupError } from "../../destination/backup-error";
 import type { DestinationHealth } from "../../backup/health";
 import { hasMissed, inheriting } from "../../backup/last-recipients";
-import type { Leader, Origin, SnapshotSource } from "../../backup/leader";
+import type { Leader, SnapshotSource } from "../../backup/leader";
 import {
-  backupProgressKind,
+  activeDestinations,
   type BackupSchedule,
   backupScheduleKind,
   type Checksums,
+  isPaused,
   replacedOf,
   scheduleName,
   storedProgress,
@@ -24,17 +26,17 @@ import {
 import { RecoveryPoints } from "../../backup/recovery-point";
 import { Runner } from "../../backup/runner";
 import { messageOf, refuse } from "../../base/errors";
-import { hex16 } from "../../base/ids";
+import { hex16, type LogIndex } from "../../base/ids";
 import type { Logger } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
 import type { Rng } from "../../base/rng";
 import type { CancelTimer, Clock } from "../../base/ports";
-import { recordLimits } from "../../state/database/named-records";
 import type { LastRecipients } from "../../state/lineage";
 import { storedRestores } from "../../state/restore/restores";
 import { formerDestinationCheck } from "./former-destinations";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
+import { pauseIfCopied, saveProgress } from "./progress-writes";
 
 const outdatedRecipients =
   "the backup recipients were changed after the restored point; set the recipients again with keelson backup schedule set";
@@ -49,7 +51,8 @@ export interface SchedulerParts {
   readonly member: Host;
   readonly clock: Clock;
   readonly rng: Rng;
-  readonly origin: Origin;
+  readonly forcedAtIndex?: LogIndex | undefined;
+  readonly askSites: () => Promise<VoterSite[]>;
   /** Starts a snapshot of the member's state. */
   readonly pin: () => Promise<SnapshotSource>;
   readonly log: Pick<Logger, "info" | "warn" | "error">;
@@ -65,6 +68,10 @@ export class Scheduler {
   readonly #checkFormer: (scheduled: readonly string[]) => void;
   #cancelTimer: CancelTimer | undefined;
   #askedAtMs = -Infinity;
+  #voters: readonly VoterSite[] = [];
+  /** The term in which this leader has made sure that it writes to no destination of an original. */
+  #clearedTerm: number | undefined;
+  #siteCheck: { readonly term: number; readonly done: Promise<void>; repeatAtMs: number } | undefined;
 
   constructor(
     private readonly parts: SchedulerParts,
@@ -84,7 +91,8 @@ export class Scheduler {
       log.warn("cannot run the backup schedule", { error: messageOf(error) });
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
-      const usable = schedule?.to.filter((to) => this.parts.suspensionOf?.(to) === undefined) ?? [];
+      const active = activeDestinations(member.state.namedRecords);
+      const usable = active.filter((to) => this.parts.suspensionOf?.(to) === undefined);
       this.#dropObsoleteRunners(usable);
       this.points.note(this.activity());
       const health = this.points.health(member.state.namedRecords);
@@ -95,12 +103,41 @@ export class Scheduler {
       // Not left to the leader, which may run release 0.5.0. After a failure, the next tick tries again.
       if (restored) this.#inheritRecipients(restored, true).catch(() => {});
       if (!member.view.isLeader) return;
-      for (const destination of usable) this.#runnerFor(destination, schedule).tick().catch(failed);
+      this.#checkSites().catch(failed);
+      if (this.#clearedTerm !== member.view.term) return;
+      for (const destination of usable) {
+        const runner = this.#runnerFor(destination, schedule);
+        runner.tick().catch(failed);
+        // The runner's checks report a destination that fails.
+        runner.markAsRunning().catch(() => {});
+      }
       this.#reportAlarms(health);
-      if (usable.length === schedule.to.length) this.#checkFormer(schedule.to);
+      if (usable.length === active.length) this.#checkFormer(schedule.to);
     } catch (error) {
       failed(error);
     }
+  }
+
+  /** Asks where the voters run, at the start of a term and then every few seconds, so that a move is soon recorded. */
+  #checkSites(): Promise<void> {
+    const { member, clock, rng, askSites } = this.parts;
+    const { term } = member.view;
+    const last = this.#siteCheck;
+    if (last?.term === term && clock.monotonicMs() < last.repeatAtMs) return last.done;
+    const run = async (): Promise<void> => {
+      this.#voters = await askSites();
+      if (this.#clearedTerm === term) return;
+      await member.linearizable();
+      if (!(await pauseIfCopied(member, rng, this.#voters))) throw refuse("timeout");
+      this.#clearedTerm = term;
+      this.tick();
+    };
+    const done = run().finally(() => {
+      check.repeatAtMs = clock.monotonicMs() + (this.#clearedTerm === term ? askIntervalMs : 0);
+    });
+    const check = { term, done, repeatAtMs: Infinity };
+    this.#siteCheck = check;
+    return done;
   }
 
   /** A runner is valid for one term, and only while this member may use its destination. */
@@ -135,7 +172,7 @@ export class Scheduler {
   #suspended(): Activity[] {
     const { member, suspensionOf } = this.parts;
     if (suspensionOf === undefined || !member.view.isLeader) return [];
-    return (storedSchedule(member.state.namedRecords)?.schedule?.to ?? []).flatMap((destination) => {
+    return activeDestinations(member.state.namedRecords).flatMap((destination) => {
       const suspension = suspensionOf(destination);
       return suspension === undefined ? [] : { destination, suspension };
     });
@@ -143,11 +180,11 @@ export class Scheduler {
 
   async answer(ask: Ask, only?: string): Promise<Activity[]> {
     if (ask === "activity") return this.activity();
+    const { member } = this.parts;
+    if (member.view.isLeader && this.#clearedTerm !== member.view.term) await this.#checkSites();
     this.tick();
     const asked = [...this.#runners].filter(([destination]) => destination === (only ?? destination));
-    const refused = this.#suspended().flatMap(({ destination, suspension }) =>
-      destination === (only ?? destination) ? { destination, error: suspension! } : [],
-    );
+    const refused = this.#refusals().filter(({ destination }) => destination === (only ?? destination));
     const done = await Promise.all(
       asked.map(async ([destination, runner]) => {
         try {
@@ -155,11 +192,22 @@ export class Scheduler {
           await (ask === "check" ? runner.check(true) : runner.archive(true));
           return { destination };
         } catch (error) {
-          return { destination, error: messageOf(error) };
+          return { destination, error: pauseText(destination, runner.leader.progress()) ?? messageOf(error) };
         }
       }),
     );
     return [...done, ...refused];
+  }
+
+  /** The scheduled destinations to which this leader must not write. */
+  #refusals(): Activity[] {
+    const { member, suspensionOf } = this.parts;
+    const records = member.state.namedRecords;
+    return (storedSchedule(records)?.schedule?.to ?? []).flatMap((destination) => {
+      const error =
+        pauseText(destination, storedProgress(records, destination)) ?? suspensionOf?.(destination);
+      return error === undefined ? [] : { destination, error };
+    });
   }
 
   /** Learns how much of the log must be retained, and how old the recovery points are. */
@@ -190,7 +238,8 @@ export class Scheduler {
       if (this.#overdue.delete(destination)) log.info("backups are up to date again", fields);
       else {
         this.#overdue.add(destination);
-        if (unrestorable === true)
+        if (health.paused) log.error("alarm: backups are paused", { destination, problem });
+        else if (unrestorable === true)
           log.error("alarm: the newest backup cannot be restored", { destination, problem });
         else if (health.isArchiveLate) log.error("alarm: the log archive is behind", fields);
         else log.error("alarm: the newest successful backup is too old", fields);
@@ -223,15 +272,17 @@ export class Scheduler {
   }
 
   #leaderFor(destination: string): Leader {
-    const { member, clock, rng, origin, pin, log, count } = this.parts;
+    const { member, clock, rng, forcedAtIndex, pin, log, count } = this.parts;
     const { state } = member;
     const { term } = member.view;
     const leader: Leader = {
       cluster: hex16(member.clusterId),
-      origin,
+      forcedAtIndex,
       rng,
       state,
       log: member.log,
+      voters: () => this.#voters,
+      pause: (durationMs) => member.pause(durationMs),
       yield: () => member.yield(),
       wallMs: () => Math.floor(member.logTimeMs()),
       async clockChecked() {
@@ -247,6 +298,7 @@ export class Scheduler {
         member.view.isLeader &&
         member.view.term === term &&
         !member.stopping &&
+        !isPaused(leader.progress()) &&
         this.#runners.get(destination)?.leader === leader,
       async confirm() {
         await member.linearizable();
@@ -271,30 +323,11 @@ export class Scheduler {
       progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {
         if (!leader.isCurrent()) throw refuse("leaderChanged");
-        const version = state.namedRecords.versionOf(backupProgressKind, destination);
-        if (version === 0) await forgetOldDestination(member);
-        const record = { kind: backupProgressKind, name: destination, value: progress };
-        await changeRecord(member, record, thisMember, version);
+        await saveProgress(member, destination, progress);
       },
       report: (level, message, fields) => log[level](message, { destination, ...fields }),
       count,
     };
     return leader;
   }
-}
-
-/**
- * Each backup destination has a replicated progress record. The record stays when the destination leaves the schedule,
- * so that its backups can continue if it is added again. When the number of records reaches its limit, this function
- * deletes the oldest unused record.
- */
-async function forgetOldDestination(member: Host): Promise<void> {
-  const records = member.state.namedRecords;
-  if (records.count(backupProgressKind) < recordLimits.perKind) return;
-  const used = storedSchedule(records)?.schedule?.to ?? [];
-  const [oldest] = records
-    .list(backupProgressKind)
-    .filter(({ name }) => !used.includes(name))
-    .sort((a, b) => a.version - b.version);
-  await changeRecord(member, { kind: backupProgressKind, name: oldest!.name }, thisMember, undefined);
 }

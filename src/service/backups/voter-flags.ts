@@ -1,6 +1,7 @@
-/** Asks the voting members which backup flags they were started with. */
+/** Asks the voting members which backup flags they were started with, and where they run. */
 import { type Static, Type } from "@sinclair/typebox";
-import { hex16, type MemberId } from "../../base/ids";
+import type { VoterSite } from "../../backup/copies";
+import { hex16, hexId, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { emptyObject, json, peerMethod } from "../../member/requests/peer-method";
 
@@ -10,6 +11,9 @@ const BackupFlagsShape = Type.Object({
   recipients: Type.Optional(Type.String()),
   /** Whether its flags would keep this member from writing to a scheduled destination. */
   isSuspended: Type.Boolean(),
+  site: Type.Optional(Type.Object({ directory: Type.String(), machine: Type.String() })),
+  /** The destinations at which it would look for backups before it starts empty. */
+  guarded: Type.Optional(Type.Array(Type.String())),
 });
 export type BackupFlags = Readonly<Static<typeof BackupFlagsShape>>;
 
@@ -21,6 +25,14 @@ export interface Voter {
   readonly name: string;
   /** Undefined if the member has not responded. */
   readonly flags: BackupFlags | undefined;
+}
+
+export function sitesIn(voters: readonly Voter[]): VoterSite[] {
+  return voters.map(({ id, flags }) => ({
+    member: hexId(id),
+    hasResponded: flags !== undefined,
+    site: flags?.site,
+  }));
 }
 
 /** Returns the voters as of the last response, so one that was promoted meanwhile is not overlooked. */

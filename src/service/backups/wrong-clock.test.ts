@@ -43,7 +43,7 @@ async function ledByWrongClock(skewMs: number) {
         member,
         clock: withoutTimers,
         rng: new SeededRng(1),
-        origin: { member: "1", directory: "" },
+        askSites: async () => [],
         pin: async () => ({ ...(await member.storage.housekeeping.holdImage()), alarms: [] }),
         log: silentLogger,
         count() {},

@@ -55,7 +55,9 @@ const recoveryFlag =
  * because such a message may come from another member, possibly of an older release, or from a file of an earlier process.
  */
 export function inTermsOf(deployment: Deployment, message: string): string {
-  return message.replace(recoveryFlag, (whole, flag?: string, space?: string) => {
+  const withValues =
+    deployment === "helm" ? message.replace("empty-start=off", "empty-start=false") : message;
+  return withValues.replace(recoveryFlag, (whole, flag?: string, space?: string) => {
     if (flag === undefined) return whole;
     if (deployment === "systemd") return variableOf(flag) + (space === undefined ? "" : "=");
     return flag in helmValues
@@ -64,29 +66,25 @@ export function inTermsOf(deployment: Deployment, message: string): string {
   });
 }
 
-/** How to set a flag on all members while the cluster is down. Without a value, how to remove it. */
+/** How to set a flag on all members while the cluster is down. */
 export function settingSteps(
   deployment: Deployment,
   flag: "restore-from" | "prevent-empty-start" | "force-new-cluster-on",
-  value?: string,
+  value: string,
 ): string[] {
   if (deployment === "systemd") {
-    const change =
-      value === undefined ? `remove ${variableOf(flag)} from` : `set \`${variableOf(flag)}=${value}\` in`;
     return [
-      `On every machine, ${change} \`/etc/keelson/keelson.env\`.`,
+      `On every machine, set \`${variableOf(flag)}=${value}\` in \`/etc/keelson/keelson.env\`.`,
       // A member is not ready before the others have restarted too.
       "Run `sudo systemctl restart --no-block keelson` on each.",
     ];
   }
   if (deployment !== "helm")
-    return [
-      `Restart all members, including empty ones, ${value === undefined ? `without --${flag}` : `with \`--${flag}=${shellQuoted(value)}\``}.`,
-    ];
+    return [`Restart all members, including empty ones, with \`--${flag}=${shellQuoted(value)}\`.`];
   return [
     flag === "force-new-cluster-on"
       ? `Add \`--${flag}=${value}\` to the Helm value \`extraArgs\`.`
-      : `Set the Helm value \`${helmValues[flag]}\` to \`${value ?? false}\`.`,
+      : `Set the Helm value \`${helmValues[flag]}\` to \`${flag === "prevent-empty-start" ? false : value}\`.`,
     // A StatefulSet may not replace pods while they are not ready.
     "Run `helm upgrade`, and delete the pods so that they restart. Keep their volumes.",
   ];
@@ -177,5 +175,5 @@ export function tlsAdvice(deployment: Deployment): string {
 export function backupAdvice(deployment: Deployment): string {
   return deployment === "helm"
     ? "Set the Helm value backup.to."
-    : "Add a backup schedule with keelson backup schedule set --when hourly --log-interval 1m --to DESTINATION.";
+    : "Add a backup schedule with keelson backup schedule set --when hourly --to DESTINATION.";
 }

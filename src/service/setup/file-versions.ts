@@ -17,6 +17,7 @@ import { listsEarlierRecipients } from "./rules/outdated";
 import { reasonToWait } from "./rules/restored";
 import type { FileFacts } from "./rules/versions";
 import { Plan } from "./section";
+import { withLogInterval } from "./sections/backup";
 import { planSetup, type Setup } from "./setup";
 import { copiedUsersOf } from "./standby";
 
@@ -76,7 +77,7 @@ export class FileVersions {
       extendedAfterRemoval,
       isInEffect: inEffect !== undefined && equal.includes(inEffect),
       isUnchanged: own === undefined ? equal.length > 0 : equal.includes(own),
-      isFromCommand: await this.#matches(commandKey, commandDigestOf(setup), plan),
+      isFromCommand: await this.#matches(commandKey, setup, plan),
       upToDateMembers,
       wasUpToDate: this.isUpToDate,
       isOutdated,
@@ -115,26 +116,27 @@ export class FileVersions {
 
   /** Records the file of `keelson apply`. It may have only a part of the setup, so it takes effect only once a member has it. */
   async recordCommand(setup: Setup, plan: Plan): Promise<void> {
+    const isRecorded = await this.#matches(
+      commandKey in this.#stored ? commandKey : inEffectKey,
+      setup,
+      plan,
+    );
+    if (isRecorded || !(inEffectKey in this.#stored)) return;
     const digest = commandDigestOf(setup);
-    const isRecorded =
-      commandKey in this.#stored
-        ? this.#matches(commandKey, digest, plan)
-        : this.#matches(inEffectKey, digestOf(setup), plan);
-    if ((await isRecorded) || !(inEffectKey in this.#stored)) return;
     const value = { ...this.#stored, [commandKey]: await plan.passwords.hash(commandKey, digest) };
     plan.record(appliedFilesKind, appliedFilesName, value, this.#recordVersion);
   }
 
-  async #matches(key: string, digest: string, { passwords }: Plan): Promise<boolean> {
-    return key in this.#stored && passwords.matches(digest, Buffer.from(this.#stored[key]!));
+  async #matches(key: string, setup: Setup, plan: Plan): Promise<boolean> {
+    const digest = key === commandKey ? commandDigestOf : digestOf;
+    return key in this.#stored && isHashOf(this.#stored[key]!, setup, plan, digest);
   }
 
   /** The stored hashes of files with this content. That of the version in effect comes first. */
-  async #equalTo(setup: Setup, { passwords }: Plan): Promise<string[]> {
-    const digest = digestOf(setup);
+  async #equalTo(setup: Setup, plan: Plan): Promise<string[]> {
     const equal: string[] = [];
     for (const hash of new Set([this.#stored[inEffectKey], ...Object.values(this.#stored)]))
-      if (hash !== undefined && (await passwords.matches(digest, Buffer.from(hash)))) equal.push(hash);
+      if (hash !== undefined && (await isHashOf(hash, setup, plan, digestOf))) equal.push(hash);
     return equal;
   }
 }
@@ -146,6 +148,19 @@ export function lacksAuthentication(setup: Setup, member: Host): boolean {
 /** The digest covers passwords, so it is stored like one. */
 function digestOf(setup: Setup): string {
   return createHash("sha256").update(JSON.stringify(setup)).digest("base64");
+}
+
+/** Hashes from before release 0.9.0 have an omitted log interval as "off". Omitting it changes nothing, so that is no edit. */
+async function isHashOf(
+  hash: string,
+  setup: Setup,
+  { passwords }: Plan,
+  digest: typeof digestOf,
+): Promise<boolean> {
+  const withOff = setup.backup && { ...setup, backup: withLogInterval(setup.backup, "off") };
+  for (const one of new Set([digest(setup), digest(withOff ?? setup)]))
+    if (await passwords.matches(one, Buffer.from(hash))) return true;
+  return false;
 }
 
 /** Differs from {@link digestOf}, so that no release takes the command's hash for that of a member. */

@@ -47,7 +47,7 @@ backup: {schedule: 1h, to: s3://bucket/a}
       schedule: "1h",
       to: ["s3://bucket/a"],
       keep: expect.any(String),
-      logInterval: "off",
+
       maxAge: "auto",
     },
   });

@@ -43,7 +43,6 @@ export function openApplyFile(
         `${applyFile} has "authentication: false", which --secure does not allow; remove it`,
       );
     if (setup.backup === undefined || backupSchedule === undefined) return setup;
-    // Without the flag, a test cluster would write to the destination that it has inherited.
     const fix =
       backupSchedule === "off" ? 'to turn backups off, remove "backup" from the file' : "remove one";
     throw new BadUsage(

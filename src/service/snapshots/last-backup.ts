@@ -4,7 +4,13 @@
 import { readdir, readFile, writeFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { backupProblems, type DestinationHealth, type ScheduleReport } from "../../backup/health";
-import { backupProgressKind, type Records, storedRecipients } from "../../state/backup-records";
+import { attempt } from "../../base/attempt";
+import {
+  backupProgressKind,
+  type Records,
+  storedRecipients,
+  storedSchedule,
+} from "../../state/backup-records";
 
 /** The file that records the last snapshot download. It is informational: not synced, and ignored if unreadable. */
 const downloadName = "last-download.json";
@@ -120,6 +126,8 @@ export function scheduledBackups(records: Records, all: readonly DestinationHeal
     overdue: all.some(({ overdue }) => overdue),
     ...(ageMs < Infinity && { recoveryPointAgeMs: ageMs }),
     ...(problem && { problem }),
+    ...(all.some(({ paused }) => paused) && { paused: true }),
+    ...(attempt(() => storedSchedule(records))?.schedule?.logInterval === "off" && { logArchiveOff: true }),
     ...(storedRecipients(records).length > 0 && { encrypted: true, unencryptedBackups }),
     ...(all.some(({ unconfirmed }) => unconfirmed) && { checkUnfinished: true }),
   };

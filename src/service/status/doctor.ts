@@ -2,6 +2,7 @@
 import { type Condition, verified, warning } from "../../base/domain/condition";
 import { conditionTable } from "../../base/domain/condition-table";
 import { plural } from "../../base/text/format";
+import { logIntervalDefault } from "../../config/backups/schedule";
 import { availabilityConditions } from "./conditions/availability";
 import { isProblem, problemsOr, sentenceOf, shownGroups } from "./conditions/list";
 import { type Answering, answeringIn, measuredConditions, names } from "./conditions/measured";
@@ -86,6 +87,13 @@ function olderBuilds(members: readonly Answering[]): Condition[] {
     : [warning("versions", `Some checks could not be run on ${names(older)}.`, remedy)];
 }
 
+/** Only doctor reports this, because an operator may have chosen it. */
+function logArchive({ backupSchedule }: ClusterReport): Condition[] {
+  if (backupSchedule?.logArchiveOff !== true) return [];
+  const text = "The log is not archived, so a recovery would lose all writes since the last backup.";
+  return [warning("backup", text, `Run keelson backup schedule set --log-interval ${logIntervalDefault}.`)];
+}
+
 interface Examined {
   readonly overview: ClusterReport;
   /** What is wrong with the endpoints that the command was given. Undefined if a member runs the checks. */
@@ -104,7 +112,12 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
   // These warnings are printed once, under their released check names.
   const detailed: Record<string, Condition[]> = { "shared-settings": differences, "issuer-keys": providers };
   const listed = conditions.filter(({ name, advisory }) => !(advisory && detailed[name]?.length));
-  return shownGroups([...derived, ...older, ...differences, ...providers, ...listed]).map((group) =>
-    findingOf({ ...group[0]!, text: sentenceOf(group) }),
-  );
+  return shownGroups([
+    ...derived,
+    ...older,
+    ...differences,
+    ...providers,
+    ...logArchive(overview),
+    ...listed,
+  ]).map((group) => findingOf({ ...group[0]!, text: sentenceOf(group) }));
 }

@@ -3,7 +3,7 @@ import type { Database } from "bun:sqlite";
 import type { ConfigurationChange } from "../../consensus/types";
 import type { LogIndex, Revision, Term } from "../../base/ids";
 import { RowSum } from "../../base/row-sum";
-import { backupProgressKind, lineOf } from "../backup-records";
+import { backupProgressKind, isPaused, lineOf, type Records, storedSchedule } from "../backup-records";
 import { Generation } from "../database/generation";
 import { rowsOfKinds } from "../database/kinds";
 import { ancestorsMax, type Lineage, mergeAncestors } from "../lineage";
@@ -75,6 +75,15 @@ function endStandby({ standby, migration, times, store }: Generation): void {
   migration.source.remove();
 }
 
+/** The backup destinations to which the new cluster must not write. */
+function foreignDestinationsOf(records: Records, before: Lineage | undefined, isCopy: boolean): string[] {
+  const progress = records.list(backupProgressKind);
+  if (!isCopy) return progress.flatMap(({ name, value }) => (isPaused(value) ? name : []));
+  const scheduled = storedSchedule(records)?.schedule?.to ?? [];
+  const all = [...scheduled, ...progress.map(({ name }) => name), ...(before?.foreignDestinations ?? [])];
+  return [...new Set(all)].slice(0, ancestorsMax);
+}
+
 /** The backup series of the old cluster become the ancestors of those that the new cluster starts. */
 function recordLineage({ namedRecords, lineage, journal, times }: Generation, options: RebaseOptions): void {
   const { lineage: given, bumpRevision, markCompacted, atMs } = options;
@@ -86,11 +95,15 @@ function recordLineage({ namedRecords, lineage, journal, times }: Generation, op
       .flatMap(({ value }) => lineOf(value)),
     ...(lineage.get()?.ancestors ?? []),
   ]);
+  // Only a recovery from the backups takes over the old cluster's destinations.
+  const isCopy = given?.isCopy ?? given?.restored === undefined;
+  const foreignDestinations = foreignDestinationsOf(namedRecords, lineage.get(), isCopy);
   // In managed mode, the result of an offline restore is rebased again before it starts.
   const lastRecipients = (given ?? lineage.get())?.lastRecipients;
   const starts = lineage.get()?.starts?.slice(-ancestorsMax) ?? [];
   // etcd's snapshots have no times, but the status must still tell this restore from a compaction.
   if (atMs !== undefined && (markCompacted || times.revisionAt(atMs) !== undefined))
     starts.push({ revision: journal.position.revision + bumpRevision, atMs });
-  if (ancestors.length + starts.length > 0) lineage.set({ ...given, ancestors, lastRecipients, starts });
+  if (ancestors.length + starts.length + foreignDestinations.length > 0)
+    lineage.set({ ...given, ancestors, isCopy, foreignDestinations, lastRecipients, starts });
 }

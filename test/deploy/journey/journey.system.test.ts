@@ -45,15 +45,11 @@ function operatorOf(site: Site) {
 
 type Operator = ReturnType<typeof operatorOf>;
 
-async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
+async function scheduleBackups({ apply, run }: Operator): Promise<void> {
   await run(quoted("production", "sudo install -d -o keelson /var/backups/keelson"));
   // The test does not wait a minute for the archive.
   await apply(swap(manualBlock("setup: backups"), "logInterval: 1m", "logInterval: 1s"));
   await run(manualBlock("verify backups"));
-  await installOnEach(
-    site,
-    `${install} -- ${quoted("production", "--prevent-empty-start")} /var/backups/keelson`,
-  );
 }
 
 async function encrypt({ site, on, run, untilSucceeds }: Operator): Promise<void> {

@@ -1,6 +1,11 @@
 /** @jsxImportSource #console */
 /** The forms that set and stop the backup schedule. */
-import { BadSchedule, keepDefault, splitDestinations } from "../../../config/backups/schedule";
+import {
+  BadSchedule,
+  keepDefault,
+  logIntervalDefault,
+  splitDestinations,
+} from "../../../config/backups/schedule";
 import { containsIdentity } from "../../../base/crypto/age/keys";
 import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../destination/options";
@@ -21,7 +26,7 @@ const suggested: BackupSchedule = {
   when: "1h",
   to: [],
   keep: keepDefault,
-  logInterval: "off",
+  logInterval: logIntervalDefault,
   maxAge: "auto",
 };
 
@@ -76,7 +81,7 @@ function formOf(request: PageRequest, values: Values, version: number, bad?: Bad
           {field(
             "logInterval",
             "Log archive interval",
-            "A duration such as “1m” enables point-in-time restores from backups. Enter “off” to disable archiving.",
+            "How often the log is archived, for point-in-time restores. With “off”, a recovery loses all writes since the last backup.",
           )}
           {field(
             "maxAge",
@@ -128,7 +133,7 @@ function saveCommands(
     ...flagText("when", schedule.when),
     ...schedule.to.flatMap((to) => flagText("to", to.trim())),
     ...flagText("keep", schedule.keep || keepDefault),
-    ...flagText("log-interval", schedule.logInterval || "off"),
+    ...(schedule.logInterval ? flagText("log-interval", schedule.logInterval) : []),
     ...flagText("max-age", schedule.maxAge || "auto"),
     ...recipients.flatMap((recipient) => flagText("recipient", recipient.trim())),
     ...(recipients.length === 0 && before.length > 0 ? ["--no-encryption"] : []),
@@ -148,11 +153,12 @@ export const saveSchedule: Action = {
     const { values, version } = posted(request);
     const before = services.backups.recipients;
     try {
-      const schedule = await services.backups.setSchedule(values, version, call);
+      const { schedule, warnings } = await services.backups.setSchedule(values, version, call);
       return succeeded(
         "/ui/backups",
-        `Backups scheduled: ${schedule.when}, to ${schedule.to.join(", ")}.`,
+        `Backups scheduled: ${schedule.when}, to ${schedule.to.join(", ")}`,
         saveCommands(request, { ...schedule, recipients: values.recipients }, before)[0],
+        warnings[0],
       );
     } catch (error) {
       if (error instanceof BadSchedule)

@@ -176,7 +176,7 @@ function DestinationFacts({
   readonly isStale: boolean;
   readonly nowMs: number;
 }): Html {
-  const { newest, problem, dueAtMs, archivedUntilMs, running, overdue, series, notice } = of;
+  const { newest, problem, archivedUntilMs, overdue, series, notice } = of;
   const { recoveryPointAgeMs: ageMs, recoveryPointAgeMsMax: ageMsMax = 0 } = of;
   const { label, tone } = backupStateOf(of, !isStale);
   return (
@@ -192,7 +192,7 @@ function DestinationFacts({
       {problem !== undefined && (
         <NoticeBox tone={overdue ? "bad" : "warn"} title={problemTitleOf(of)}>
           <p>{problem}</p>
-          <p>The leader will retry. Reads and writes are not affected.</p>
+          <p>{of.paused ? "" : "The leader will retry. "}Reads and writes are not affected.</p>
         </NoticeBox>
       )}
       {notice !== undefined && (
@@ -217,17 +217,7 @@ function DestinationFacts({
             <Time atMs={newest.takenAtMs} nowMs={nowMs} />
           </Fact>
         )}
-        <Fact label="Next backup">
-          {running === undefined ? (
-            dueAtMs > nowMs + 1_500 ? (
-              <Time atMs={dueAtMs} nowMs={nowMs} />
-            ) : (
-              "Due now"
-            )
-          ) : (
-            `In progress, ${Math.floor((100 * running.done) / Math.max(1, running.total))} %`
-          )}
-        </Fact>
+        <Fact label="Next backup">{nextBackupOf(of, nowMs)}</Fact>
         {(of.unencryptedBackups ?? 0) > 0 && (
           <Fact label="Unencrypted backups" help="Deleted as they expire">
             {of.unencryptedBackups}
@@ -244,7 +234,15 @@ function DestinationFacts({
   );
 }
 
-function problemTitleOf({ unrestorable, failing }: DestinationStatus): string {
+function nextBackupOf({ paused, running, dueAtMs }: DestinationStatus, nowMs: number): Html | string {
+  if (paused) return "None";
+  if (running !== undefined)
+    return `In progress, ${Math.floor((100 * running.done) / Math.max(1, running.total))} %`;
+  return dueAtMs > nowMs + 1_500 ? <Time atMs={dueAtMs} nowMs={nowMs} /> : "Due now";
+}
+
+function problemTitleOf({ paused, unrestorable, failing }: DestinationStatus): string {
+  if (paused) return "Backups are paused";
   if (unrestorable === true) return "The newest backup cannot be restored";
   return failing ? "The last attempt failed" : "Old files cannot be removed";
 }

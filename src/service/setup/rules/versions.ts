@@ -54,8 +54,8 @@ export function chooseAction(facts: FileFacts): FileAction {
 }
 
 /**
- * Whether the backup section is applied although the file waits. Otherwise, a recovered copy of a cluster would write to the
- * destinations of the original.
+ * Whether the backup section is applied although the file waits. Otherwise, a restored cluster would have no backups at its
+ * own destinations meanwhile.
  */
 export function appliesOnlyBackup(facts: FileFacts): boolean {
   return chooseAction(facts) === "wait" && facts.undoesRestore && !facts.isOutdated;

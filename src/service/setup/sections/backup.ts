@@ -2,7 +2,14 @@
 import { type Static, Type } from "@sinclair/typebox";
 import { hasMissed, inheriting } from "../../../backup/last-recipients";
 import type { BackupSchedule } from "../../../destination/options";
-import { BadSchedule, checkRecipients, checkSchedule } from "../../../config/backups/schedule";
+import {
+  BadSchedule,
+  checkGivenSchedule,
+  checkRecipients,
+  checkSchedule,
+  type GivenSchedule,
+  logIntervalDefault,
+} from "../../../config/backups/schedule";
 import {
   backupProgressKind,
   backupScheduleKind,
@@ -22,7 +29,11 @@ const BackupShape = closedObject("SetupBackup", {
   schedule: Type.String({ description: 'A duration, a cron expression in UTC, or "off".' }),
   to: Type.Optional(Type.Array(Type.String(), { description: "Absolute paths of directories, or S3 URLs." })),
   keep: Type.Optional(Type.String({ description: "The retention, as for --backup-keep." })),
-  logInterval: Type.Optional(Type.String({ description: "How often the log is archived. Default: off." })),
+  logInterval: Type.Optional(
+    Type.String({
+      description: `How often the log is archived, or "off". Default: unchanged, or ${logIntervalDefault} in a new schedule.`,
+    }),
+  ),
   maxAge: Type.Optional(
     Type.String({ description: "The age at which a backup is overdue. Default: two intervals." }),
   ),
@@ -44,10 +55,15 @@ export function scheduleOf({ schedule, to = [], ...others }: Wanted): BackupSche
   return schedule === "off" ? undefined : checkSchedule({ when: schedule, to, ...others });
 }
 
-function wantedOf(schedule: BackupSchedule | undefined): Wanted {
+function wantedOf(schedule: GivenSchedule | undefined): Wanted {
   if (schedule === undefined) return { schedule: "off" };
   const { when, to, keep, logInterval, maxAge } = schedule;
-  return { schedule: when, to: [...to], keep, logInterval, maxAge };
+  return { schedule: when, to: [...to], keep, ...(logInterval && { logInterval }), maxAge };
+}
+
+/** The section with this log interval, unless it has one or turns backups off. */
+export function withLogInterval({ recipients, ...wanted }: Wanted, logInterval: string): Wanted {
+  return { ...wantedOf(scheduleOf({ logInterval, ...wanted })), ...(recipients && { recipients }) };
 }
 
 export const backup = section({
@@ -64,7 +80,8 @@ export const backup = section({
       (one) => one?.text(),
     );
     try {
-      const wanted = wantedOf(scheduleOf({ schedule, to, keep, logInterval, maxAge }));
+      const input = { when: schedule, to, keep, logInterval, maxAge };
+      const wanted = wantedOf(schedule === "off" ? undefined : checkGivenSchedule(input));
       return { ...wanted, ...(recipients && { recipients: checkRecipients(recipients) }) };
     } catch (error) {
       if (!(error instanceof BadSchedule)) throw error;
@@ -75,8 +92,9 @@ export const backup = section({
   plan: planBackup,
 });
 
-function planBackup(wanted: Wanted, plan: Plan, noted?: Partial<StoredSchedule>): void {
+function planBackup(given: Wanted, plan: Plan, noted?: Partial<StoredSchedule>): void {
   const records = plan.member.state.namedRecords;
+  const wanted = withLogInterval(given, storedSchedule(records)?.schedule?.logInterval ?? logIntervalDefault);
   const { recipients } = wanted;
   const present: Wanted = {
     ...wantedOf(storedSchedule(records)?.schedule),

@@ -230,7 +230,8 @@ export function judgeBackup(
       ? "No backup found."
       : `The latest ${copyKind(last)} is ${span(last.ageMs)} old, ${last.place}.`;
   const risk = schedule && scheduleRisk(schedule);
-  if (risk !== undefined) return { ...failed("backup", `${text} ${risk}`), summary: risk };
+  const remedy = schedule?.paused === true ? "Run keelson backup status for how to resume them." : undefined;
+  if (risk !== undefined) return { ...failed("backup", `${text} ${risk}`, remedy), summary: risk };
   if (schedule?.checkUnfinished === true)
     return notChecked("backup", `${text} The check of the backup destination has not finished.`);
   const isExposed = last !== undefined && isInDataDirectory(last);

@@ -61,14 +61,15 @@ export const startTestCluster: Action = {
     await schedule.set(schedule.keys!);
     for (const member of all) await restartWith(world, member, []);
     const source = await copyBackups(world, scratchDir("drill"));
-    const flags = [
-      ...source,
-      ...destinations.flags(),
-      `--restore-identity-file=${schedule.keys![0]!.file}`,
-      off,
-    ];
-    const backup = await runOther(world, destinations.folder, flags, 3_000);
-    journal.check("mistake has no effect", backup ? [`the test cluster wrote ${backup.name}`] : []);
+    const flags = [...source, ...destinations.flags(), `--restore-identity-file=${schedule.keys![0]!.file}`];
+    // Without the flag it is a rehearsal, which must outlast production's lease.
+    for (const [more, waitMs] of [
+      [[off], 3_000],
+      [[], 10_000],
+    ] as const) {
+      const backup = await runOther(world, destinations.folder, [...flags, ...more], waitMs);
+      journal.check("mistake has no effect", backup ? [`the test cluster wrote ${backup.name}`] : []);
+    }
   },
 };
 
@@ -109,6 +110,7 @@ export const shareDestination: Action = {
       "--backup-schedule=daily",
       `--backup-to=${destination}`,
       `--backup-recipient=${key.recipient}`,
+      "--prevent-empty-start=",
     ];
     const { series } = (await runOther(world, destination, flags))!;
     const headers = { "keelson-identity": key.text.match(/AGE-SECRET-KEY-\w+/)![0] };

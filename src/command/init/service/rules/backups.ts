@@ -27,7 +27,7 @@ export function backupLocationsOf(
   return {
     stored,
     declared: backupSchedule === "off" ? [] : (backupSchedule?.to ?? inSetupFile),
-    sources: [restoreFrom?.destination ?? [], preventEmptyStart].flat(),
+    sources: [restoreFrom?.destination ?? [], preventEmptyStart ?? []].flat(),
   };
 }
 
