@@ -240,7 +240,7 @@ test("schedule set names the flag that prevents an empty start, unless a member 
   });
 });
 
-test.each(["flags", "the setup file", "the command", "REST"])(
+test.each<string>(["flags", "the setup file", "the command", "REST"])(
   "a new schedule from %s archives the log every minute",
   async (by) => {
     const server = await start(

@@ -5,7 +5,8 @@
 const wordsBySubject = {
   auth: `auth access audit users roles permission password login token identity sign-on revocation console/session
     service-accounts exposure outside-text`,
-  backups: "backup src/destination/ recipients archive bad-link slow-readers trial-restore crypto/age/",
+  backups:
+    "backup src/destination/ recipients archive bad-link slow-readers trial-restore operator-year crypto/age/",
   base: "src/base/ test/runtime/",
   benchmark: "bench",
   bootstrap: `bootstrap managed membership src/server/waiting-apis force-new-cluster compat/addresses compat/join

@@ -166,7 +166,8 @@ export const runtimePaths: readonly string[] = [
 export const slowPaths: readonly string[] = [
   "test/sim/",
   "test/compiler/",
-  // These mostly wait, for a slow link, the pace of snapshots or the garbage collector.
+  // These mostly wait, for the log archive, a slow link, the pace of snapshots or the garbage collector.
+  "test/faults/operator-year",
   "test/compat/standby/slow-link",
   "test/compat/standby/downloads",
   "test/compat/standby/backlog",
