@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { untilMembersAgree } from "../tools/agreement";
 import { startCluster } from "../tools/cluster";
-import { ensureReleased, testedReleases } from "../tools/released";
+import { ensureReleased, recentReleases } from "../tools/released";
 
-test("a member compares its stored state with a member of the latest release", async () => {
-  const released = { executable: ensureReleased(testedReleases.at(-1)!) };
+test.each(recentReleases)("a member compares its stored state with a member of %s", async (release) => {
+  const released = { executable: ensureReleased(release) };
   await using held = new AsyncDisposableStack();
   const cluster = await startCluster({ size: 2, firstStart: ({ name }) => (name === "m1" ? released : {}) });
   held.defer(() => cluster.kill());

@@ -199,7 +199,7 @@ test.each(withTheseFeatures)(
           () => servers.map((server) => server.log()),
         );
       const { featureLevel } = releases[version];
-      if (featureLevel >= heldLevelMin && featureLevel < newestLevel) {
+      if (featureLevel >= heldLevelMin) {
         await replaceAll(own, holding(featureLevel));
         // This stores the records of the setup file in the form of this build.
         writeFileSync(at("more.yaml"), JSON.stringify({ quotas: [{ prefix: "web/held/", bytes: 100 }] }));
@@ -209,10 +209,11 @@ test.each(withTheseFeatures)(
         await moreWrites();
         const written = [...acknowledged];
         await untilAgreed();
-        await expectHealthyOrSlow(own, [
+        const holdWarnings = [
           `m1, m2 and m3: Holding the feature level at ${featureLevel}. Waiting:`,
           "restart each member without KEELSON_HOLD_FEATURE_LEVEL",
-        ]);
+        ];
+        await expectHealthyOrSlow(own, featureLevel < newestLevel ? holdWarnings : []);
 
         await replaceAll(release, holding(featureLevel));
         expect((await overview()).featureLevel).toBe(featureLevel);

@@ -4,6 +4,7 @@
  */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { newestLevel } from "../../src/base/feature-level";
 import { cachedTool, repositoryDir, runToEnd, type Tool } from "./install";
 import { isFullLevel } from "./level";
 
@@ -21,10 +22,20 @@ export const releases = {
 
 export type Release = keyof typeof releases;
 
-export const lastRelease = (Object.keys(releases) as Release[]).at(-1)!;
+const allReleases = Object.keys(releases) as Release[];
 
-/** Releases to test upgrades from: only the latest in CI, and all of them in `npm run test:full`. */
-export const testedReleases = (Object.keys(releases) as Release[]).slice(isFullLevel ? 0 : -1);
+export const lastRelease = allReleases.at(-1)!;
+
+/** The last release from which an upgrade raises the feature level. Only then does a hold have an effect. */
+export const lastLowerRelease = allReleases.findLast(
+  (release) => releases[release].featureLevel < newestLevel,
+)!;
+
+/** These are one release if this build has a new feature level. */
+export const recentReleases = [...new Set([lastLowerRelease, lastRelease])];
+
+/** Releases to test upgrades from: the recent ones in CI, and all of them in `npm run test:full`. */
+export const testedReleases = isFullLevel ? allReleases : recentReleases;
 
 interface Lockfile {
   readonly packages: Readonly<Record<string, { readonly version?: string; readonly dev?: boolean }>>;
@@ -85,7 +96,7 @@ export function releaseTool(release: Release): Tool {
   );
 }
 
-export const releaseTools = (Object.keys(releases) as Release[]).map(releaseTool);
+export const releaseTools = allReleases.map(releaseTool);
 
 /** Returns the path of the release's executable, and builds it if necessary. */
 export function ensureReleased(release: Release): string {

@@ -1,9 +1,9 @@
-/** The manual's steps for Helm: an upgrade from the last release with the feature level held, and its rollback. */
+/** The manual's steps for Helm: an upgrade from an earlier release with the feature level held, and its rollback. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
 import { runToEnd } from "../../tools/install";
-import { ensureReleased, lastRelease, releases } from "../../tools/released";
+import { ensureReleased, type Release as Version, releases } from "../../tools/released";
 import { scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
 import type { Kubernetes } from "../kubernetes/kubelet";
@@ -11,13 +11,13 @@ import { chartDir } from "./helm";
 import { createNamespace, eventually, Release, timeoutSeconds } from "./release";
 import { Writer, writerPrefix } from "./writer";
 
-export const releasedImageTag = "released";
+export const releasedImageTag = (version: Version): string => `released-${version}`;
 
-export async function runHeldUpgrade(kubernetes: Kubernetes): Promise<void> {
-  const release = new Release(kubernetes, "held");
-  const { featureLevel } = releases[lastRelease];
+export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): Promise<void> {
+  const release = new Release(kubernetes, `held-${version.replaceAll(".", "-")}`);
+  const { featureLevel } = releases[version];
   const releasedChart = join(scratchDir("chart"), "keelson");
-  runToEnd([ensureReleased(lastRelease), "init", "helm", releasedChart]);
+  runToEnd([ensureReleased(version), "init", "helm", releasedChart]);
   const values = { backup: { to: ["/backups/db"], existingClaim: "backups" } };
   const run = (...words: string[]): Promise<string> =>
     eventually(async () => {
@@ -37,7 +37,7 @@ export async function runHeldUpgrade(kubernetes: Kubernetes): Promise<void> {
     await release.request("POST", "persistentvolumeclaims", { metadata: { name: "backups" }, spec });
     await release.helm(["install", "db", releasedChart, "--wait"], {
       ...values,
-      image: { tag: releasedImageTag },
+      image: { tag: releasedImageTag(version) },
     });
     writer = new Writer(() => release.client("root"));
     await moreWrites();
@@ -57,14 +57,14 @@ export async function runHeldUpgrade(kubernetes: Kubernetes): Promise<void> {
     await moreWrites();
     await writer.stop();
     expect(release.pods().map(({ pod }) => pod.spec.containers[0]!.image)).toEqual(
-      Array(3).fill(`keelson:${releasedImageTag}`),
+      Array(3).fill(`keelson:${releasedImageTag(version)}`),
     );
     expect((await status()).featureLevel).toBe(featureLevel);
     expect(await eventually(() => writer!.missing())).toEqual([]);
     const backups = join(kubernetes.kubelet.node.claimDirectory(release.namespace, "backups"), "db");
     const restored = join(scratchDir("restored"), "snapshot.db");
-    runToEnd([ensureReleased(lastRelease), "snapshot", "fetch", backups, restored]);
-    const keys = runToEnd([ensureReleased(lastRelease), "sql", restored, "SELECT key FROM keys"]);
+    runToEnd([ensureReleased(version), "snapshot", "fetch", backups, restored]);
+    const keys = runToEnd([ensureReleased(version), "sql", restored, "SELECT key FROM keys"]);
     expect(keys.split(writerPrefix).length - 1).toBeGreaterThanOrEqual(written);
     await release.helm(["uninstall", "db"]);
   } catch (error) {

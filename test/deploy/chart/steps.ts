@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { version } from "../../../package.json";
 import { apiServerTool, controllerManagerTool, helmTool } from "../../tools/kubernetes";
 import { ensureDebianProgram } from "../../tools/install";
-import { ensureReleased, lastRelease } from "../../tools/released";
+import { ensureReleased, recentReleases } from "../../tools/released";
 import { minioTool } from "../../tools/s3";
 import { scratchDir } from "../../tools/server";
 import { keelsonImage } from "../containers/image";
@@ -18,7 +18,7 @@ import { validateVariants } from "./variants";
 export function installTools(): void {
   for (const tool of [helmTool, apiServerTool, controllerManagerTool, minioTool]) tool.ensure();
   for (const program of ["curl", "openssl"] as const) ensureDebianProgram(program);
-  ensureReleased(lastRelease);
+  for (const release of recentReleases) ensureReleased(release);
 }
 
 interface Step {
@@ -58,7 +58,10 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
         return `${scenario.writer.acknowledged.length} acknowledged, ${scenario.writer.failedCount} failed`;
       },
     },
-    { name: "hold the feature level and roll back", run: () => runHeldUpgrade(kubernetes) },
+    ...recentReleases.map((release) => ({
+      name: `hold the feature level and roll back to ${release}`,
+      run: () => runHeldUpgrade(kubernetes, release),
+    })),
     { name: "without TLS and authentication", run: () => runWithoutSecurity(kubernetes), isFullOnly: true },
     { name: "with existing Secrets", run: () => runWithExistingSecrets(kubernetes), isFullOnly: true },
     { name: "with client certificates", run: () => runWithClientCertificates(kubernetes), isFullOnly: true },
@@ -94,7 +97,12 @@ export async function runSteps({ isFull, nextBinary, only }: StepOptions): Promi
   const kubernetes = await startKubernetes(scratchDir("kubernetes"), {
     [`keelson:${version}`]: image,
     [`keelson:${nextImageTag}`]: nextBinary === undefined ? image : keelsonImage(nextBinary),
-    [`keelson:${releasedImageTag}`]: keelsonImage(ensureReleased(lastRelease)),
+    ...Object.fromEntries(
+      recentReleases.map((release) => [
+        `keelson:${releasedImageTag(release)}`,
+        keelsonImage(ensureReleased(release)),
+      ]),
+    ),
   });
   const scenario = new Scenario(kubernetes);
   const failure = Promise.race([kubernetes.failure, firstCrash(kubernetes)]);

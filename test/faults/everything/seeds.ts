@@ -4,7 +4,7 @@ import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
-import { ensureReleased, lastRelease } from "../../tools/released";
+import { ensureReleased, lastLowerRelease } from "../../tools/released";
 import { ensureEarlierRelease, ensureJoinableRelease } from "./actions/upgrades";
 import { ensureBuilds } from "./builds";
 import { periodicJobs } from "./checks/periodic-jobs";
@@ -27,7 +27,7 @@ export async function runSeeds(
   await ensureEtcd();
   ensureEarlierRelease();
   ensureJoinableRelease();
-  ensureReleased(lastRelease);
+  ensureReleased(lastLowerRelease);
   ensureEarlierEtcd();
   ensureBuilds();
   const names = [

@@ -4,7 +4,7 @@ import { newestLevel } from "../../../../src/base/feature-level";
 import type { BackupStatusJson } from "../../../../src/rest/operations/backups";
 import type { OverviewJson } from "../../../../src/rest/operations/overview";
 import { type ClusterMember, listed, startCluster } from "../../../tools/cluster";
-import { ensureReleased, lastRelease, releases } from "../../../tools/released";
+import { ensureReleased, lastLowerRelease, releases } from "../../../tools/released";
 import { newManagedCluster } from "../../../tools/managed-cluster";
 import { RestoreClient } from "../../../tools/restores";
 import { startKeelson } from "../../../tools/server";
@@ -154,7 +154,7 @@ export const upgradeAfterForce: Action = {
   },
 };
 
-const heldLevel = releases[lastRelease].featureLevel;
+const heldLevel = releases[lastLowerRelease].featureLevel;
 
 /** The seed's cluster is already at the newest level. The member must work, and the status must say that the hold is too late. */
 export const holdLevelTooLate: Action = {
@@ -197,7 +197,7 @@ export const holdAndReleaseLevel: Action = {
       for (const member of others) await startAgain(member);
       await choose(world, "what happens to the last holder", [
         () => cluster.wipe(last).then(() => startAgain(last, held)),
-        () => startAgain(last, { ...held, executable: ensureReleased(lastRelease) }),
+        () => startAgain(last, { ...held, executable: ensureReleased(lastLowerRelease) }),
       ])();
       // The leader checks the level every second.
       await journal.linger(2_000);
