@@ -8,7 +8,7 @@ WORKDIR /build
 COPY package.json package-lock.json ./
 # The compiler reads type declarations, and the notices name the icons, so development dependencies are installed too.
 RUN npm ci
-COPY tsconfig.json bunfig.toml LICENSE ./
+COPY tsconfig.json bunfig.toml CHANGELOG.md LICENSE ./
 COPY src src
 COPY web web
 # Only BuildKit sets TARGETARCH. The paths also work if it is empty.

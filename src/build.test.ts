@@ -63,7 +63,7 @@ function copyCheckout({ withTests }: { withTests: boolean }): string {
   const checkout = join(folder, "elsewhere");
   rmSync(checkout, { recursive: true, force: true });
   mkdirSync(checkout);
-  for (const name of ["src", "web", "package.json", "tsconfig.json", "bunfig.toml"]) {
+  for (const name of ["src", "web", "CHANGELOG.md", "package.json", "tsconfig.json", "bunfig.toml"]) {
     const filter = (path: string) => withTests || !isTestFile(relative(root, path));
     cpSync(join(root, name), join(checkout, name), { recursive: true, filter });
   }

@@ -7,11 +7,11 @@ import { topicGroups } from "../src/console/manual";
 import { repositoryDir, runToEnd } from "./tools/install";
 import { scratchDir } from "./tools/server";
 
-const writtenByHand = new Set(["special-cases", "older-releases"]);
+const writtenByHand = new Set(["special-cases", "changelog"]);
 
 test("the generated code and manual pages are current; otherwise run npm run generate", async () => {
   const copy = scratchDir("generate");
-  for (const path of ["package.json", "bunfig.toml", "tsconfig.json", "src", "web"])
+  for (const path of ["CHANGELOG.md", "package.json", "bunfig.toml", "tsconfig.json", "src", "web"])
     cpSync(join(repositoryDir, path), join(copy, path), { recursive: true });
   symlinkSync(join(repositoryDir, "node_modules"), join(copy, "node_modules"));
   const generated = [...new Glob("src/proto/gen/**/*.ts").scanSync(repositoryDir)];

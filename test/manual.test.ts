@@ -1,9 +1,9 @@
 /** What the README and the manual say, held against the product where a program can. */
 import { expect, test } from "bun:test";
 import { existsSync, writeFileSync } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, relative } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
-import { topics } from "../src/console/manual";
+import { topicPath, topics } from "../src/console/manual";
 import { manualIndex } from "../src/console/manual-index";
 import { movedSectionsOf } from "../src/console/moved-sections";
 import { Glob } from "bun";
@@ -17,13 +17,13 @@ import { repositoryDir } from "./tools/install";
 import { anchorsOf, manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
 import { scratchDir } from "./tools/server";
 
-const ownPages = manualPages.filter((page) => page !== "README.md");
+const ownPages = ["CHANGELOG.md", ...manualPages.filter((page) => page !== "README.md")];
 
 test("every page of the manual is in the console, and in the index that the README links to", () => {
-  expect(topics.map(({ name }) => `web/docs/${name}.md`).sort()).toEqual([...ownPages]);
-  for (const { name, text } of topics) expect(text.source).toBe(pageText(`web/docs/${name}.md`));
+  expect(topics.map(topicPath).sort()).toEqual([...ownPages]);
+  for (const topic of topics) expect(topic.text.source).toBe(pageText(topicPath(topic)));
   expect(pageText("web/docs/README.md"), "run npm run generate").toBe(manualIndex());
-  for (const { name } of topics) expect(manualIndex()).toContain(`](${name}.md)`);
+  for (const page of ownPages) expect(manualIndex()).toContain(`](${relative("web/docs", page)})`);
   expect(pageText("README.md")).toContain("](web/docs/README.md)");
 });
 
@@ -68,6 +68,7 @@ test("every link between files of the repository leads to an existing file and h
 });
 
 test("every link from the program into the manual leads to an existing page and heading", () => {
+  const paths = new Map(topics.map((topic) => [topic.name, topicPath(topic)]));
   const links = [...new Glob("src/**/*.{ts,tsx,yaml,yml,json,txt,tpl}").scanSync(repositoryDir)]
     .filter((path) => !/\.test\.tsx?$/.test(path))
     .flatMap((path) =>
@@ -75,11 +76,11 @@ test("every link from the program into the manual leads to an existing page and 
         ...pageText(path).matchAll(
           /(?:\/ui\/help|web\/docs)\/(?!images\/)([a-z][a-z-]*)(?:\.md)?(?:#([\w-]+))?/g,
         ),
-      ].map(([link, name, anchor]) => ({ path, link, page: `web/docs/${name}.md`, anchor })),
+      ].map(([link, name, anchor]) => ({ path, link, page: paths.get(name!), anchor })),
     );
   expect(links.length).toBeGreaterThan(40);
   const broken = links.filter(
-    ({ page, anchor }) => !ownPages.includes(page) || (anchor !== undefined && !hasAnchor(page, anchor)),
+    ({ page, anchor }) => page === undefined || (anchor !== undefined && !hasAnchor(page, anchor)),
   );
   expect(broken.map(({ path, link }) => `${path}: ${link}`)).toEqual([]);
 });

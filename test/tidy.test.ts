@@ -320,11 +320,15 @@ test("every folder that src/README.md names exists", () => {
 
 /** Why: whoever follows a note to a file that was renamed finds nothing. */
 test("every source file that a note or comment names exists", () => {
-  const known = new Set(new Glob("{src,test,web}/**/*").scanSync(root));
-  const notes = [...new Glob("{src,test,web}/**/*.md").scanSync(root)].map((path) => ({
-    path,
-    text: readFileSync(join(root, path), "utf8"),
-  }));
+  const known = new Set(
+    ["*.md", "{src,test,web}/**/*"].flatMap((pattern) => [...new Glob(pattern).scanSync(root)]),
+  );
+  const notes = [...known]
+    .filter((path) => path.endsWith(".md"))
+    .map((path) => ({
+      path,
+      text: readFileSync(join(root, path), "utf8"),
+    }));
   const missing = [...sources, ...notes].flatMap(({ path, text }) =>
     [...text.matchAll(/`((?:[\w-]+\/)*[\w-]+\.(?:tsx?|md))`/g)]
       .map(([, name]) => name!)

@@ -1,11 +1,13 @@
 /** Generates the manual's index for readers of the repository. `npm run generate` runs this file. */
-import { join } from "node:path";
-import { topicGroups } from "./manual";
+import { join, relative } from "node:path";
+import { topicGroups, topicPath } from "./manual";
 
 export function manualIndex(): string {
   const groups = Object.entries(topicGroups).flatMap(([group, pages]) => [
     `## ${group}`,
-    pages.map(({ name, text, summary }) => `- [${text.title}](${name}.md): ${summary}`).join("\n"),
+    pages
+      .map((topic) => `- [${topic.text.title}](${relative("web/docs", topicPath(topic))}): ${topic.summary}`)
+      .join("\n"),
   ]);
   return `${[
     "# Keelson manual",

@@ -1,4 +1,5 @@
 /** The pages of the manual. The help index, its search and the redirects of renamed pages follow from this table. */
+import changelogText from "../../CHANGELOG.md" with { type: "text" };
 import accessText from "../../web/docs/access.md" with { type: "text" };
 import alertsText from "../../web/docs/alerts.md" with { type: "text" };
 import applicationsText from "../../web/docs/applications.md" with { type: "text" };
@@ -25,7 +26,6 @@ import membersText from "../../web/docs/members.md" with { type: "text" };
 import metricsText from "../../web/docs/metrics.md" with { type: "text" };
 import migrationText from "../../web/docs/migration.md" with { type: "text" };
 import monitoringText from "../../web/docs/monitoring.md" with { type: "text" };
-import olderReleasesText from "../../web/docs/older-releases.md" with { type: "text" };
 import productionText from "../../web/docs/production.md" with { type: "text" };
 import quickStartText from "../../web/docs/quick-start.md" with { type: "text" };
 import restText from "../../web/docs/rest.md" with { type: "text" };
@@ -43,6 +43,8 @@ import { markdown, type MarkdownText } from "./components/markdown";
 export interface Topic {
   /** The file name in `web/docs/` without its extension. The page is served at /ui/help/NAME. */
   readonly name: string;
+  /** The path in the repository, if the file is not in `web/docs/`. */
+  readonly path?: string;
   readonly text: MarkdownText;
   /** One sentence for the help index. */
   readonly summary: string;
@@ -159,8 +161,8 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
     {
       name: "upgrades",
       text: markdown(upgradesText),
-      summary: "Upgrade without downtime, roll back, and find the steps for your release.",
-      keywords: "update, downgrade, version, release notes",
+      summary: "Upgrade without downtime, hold the feature level, and roll back.",
+      keywords: "update, downgrade, version",
     },
     {
       name: "tls",
@@ -309,15 +311,22 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       keywords: "exceptions, edge cases",
     },
     {
-      name: "older-releases",
-      text: markdown(olderReleasesText),
-      summary: "The upgrade steps for 0.6.0 and earlier releases.",
-      keywords: "older releases, skip a release",
+      name: "changelog",
+      path: "CHANGELOG.md",
+      text: markdown(changelogText),
+      summary: "What is new in each release, and its breaking changes with their upgrade steps.",
+      keywords: "release notes, breaking changes, older releases, skip a release",
+      formerNames: ["older-releases"],
     },
   ],
 };
 
 export const topics: readonly Topic[] = Object.values(topicGroups).flat();
+
+/** The page's file, relative to the repository. */
+export function topicPath({ name, path }: Topic): string {
+  return path ?? `web/docs/${name}.md`;
+}
 
 export function topicHref({ name }: Topic): string {
   return `/ui/help/${name}`;

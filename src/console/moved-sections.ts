@@ -35,6 +35,14 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
       "restore-it restore-it-as-a-new-cluster restore-to-a-new-cluster look-into-it-and-copy-keys-back restore-keys-from-a-snapshot",
     "migration#migrate-back-to-etcd": "restore-it-with-etcd restore-with-etcd",
   },
+  changelog: {
+    "#breaking-changes-in-0-2-0": "upgrade-from-0-1-0",
+    "#breaking-changes-in-0-3-0": "upgrade-from-0-2-0",
+    "#breaking-changes-in-0-4-0": "upgrade-from-0-3-0",
+    "#breaking-changes-in-0-5-0": "upgrade-from-0-4-0",
+    "#breaking-changes-in-0-6-0": "upgrade-from-0-5-0",
+    "#breaking-changes-in-0-7-0": "upgrade-from-0-6-0",
+  },
   "command-line": {
     "#scripts-and-jobs": "completion shell-completion output-and-exit-codes",
     "#work-with-keys": "history-and-changes browse-and-change-keys",
@@ -211,9 +219,10 @@ const moved: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "backups#monitor-backups": "backups-are-failing-or-overdue",
   },
   upgrades: {
-    "older-releases":
-      "upgrading-to-0-5-0 upgrading-to-0-4-0 upgrading-to-0-3-0 upgrading-from-0-2-0-or-0-1-0 from-0-1-0",
-    "older-releases#upgrade-from-0-6-0": "upgrade-from-0-6-0",
+    changelog: `steps-by-release upgrading-to-0-5-0 upgrading-to-0-4-0 upgrading-to-0-3-0 upgrading-from-0-2-0-or-0-1-0
+      from-0-1-0`,
+    "changelog#breaking-changes-in-0-7-0": "upgrade-from-0-6-0",
+    "changelog#breaking-changes-in-0-8-0": "upgrade-from-0-7-0",
   },
 };
 

@@ -77,8 +77,9 @@ runScript(() => {
     values.target?.map((target) => checkedExecutable(values.from, target)) ??
     availableExecutables(values.from);
   const template = readFileSync(join(import.meta.dir, "notes.md"), "utf8");
+  const changelog = readFileSync(join(repositoryDirectory, "CHANGELOG.md"), "utf8");
   const targets = executables.map(({ target }) => target);
-  const notes = releaseNotes(template, keelsonVersion, repositoryUrl, targets);
+  const notes = releaseNotes(template, changelog, keelsonVersion, repositoryUrl, targets);
 
   for (const { name, bytes } of executables) writeFileSync(join(out, name), bytes, { mode: 0o755 });
   writeFileSync(join(out, `keelson-${keelsonVersion}.cdx.json`), sbom());

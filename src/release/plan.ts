@@ -43,18 +43,31 @@ export function checkBuildRecord(record: string, version: string, target: string
     );
 }
 
+/** Returns the section of a release in the changelog, with its subsections one level higher. */
+export function changesOf(changelog: string, version: string): string {
+  const heading = `## ${version}\n`;
+  const section = changelog.split(/^(?=## )/m).find((text) => text.startsWith(heading));
+  if (section === undefined)
+    throw new ReleaseError(
+      `CHANGELOG.md lacks the heading "## ${version}": add the section, or remove "(unreleased)" from its heading`,
+    );
+  return section
+    .slice(heading.length)
+    .replaceAll(/^#(?=##+ )/gm, "")
+    .trim();
+}
+
 /**
  * Fills in the `template` of the release notes. Only the workflow knows where a release is published, and which `targets`
  * have an executable.
  */
 export function releaseNotes(
   template: string,
+  changelog: string,
   version: string,
   repositoryUrl: string,
   targets: readonly string[],
 ): string {
-  if (!template.startsWith(`## What is new in ${version}\n`))
-    throw new ReleaseError(`src/release/notes.md must begin with what is new in ${version}`);
   if (!URL.canParse(repositoryUrl)) throw new ReleaseError("--repository-url is not a URL");
   const repository = new URL(repositoryUrl).pathname.slice(1);
   const [image, etcdImage] = releaseImages(`ghcr.io/${repository}`, version).map(
@@ -65,9 +78,13 @@ export function releaseNotes(
     target: targets[0],
     targets: new Intl.ListFormat("en").format(targets.map((target) => `\`${target}\``)),
   };
-  const values = new Map(Object.entries({ version, repository, image, etcdImage, downloads, ...platforms }));
+  const sources = `${repositoryUrl}/blob/v${version}/`;
+  const changes = changesOf(changelog, version).replaceAll(/\]\((?!https:)/g, `](${sources}`);
+  const values = new Map(
+    Object.entries({ changes, version, repository, image, etcdImage, downloads, ...platforms }),
+  );
   return template
-    .replaceAll("](../../", `](${repositoryUrl}/blob/v${version}/`)
+    .replaceAll("](../../", `](${sources}`)
     .replaceAll(/\{(\w+)\}/g, (text, name: string) => values.get(name) ?? text);
 }
 

@@ -15,6 +15,7 @@ import { buildExecutable } from "../../test/tools/executable";
 import { slowTest } from "../../test/tools/slow-test";
 import { dependencies } from "../../package.json";
 import { pageText } from "../../test/tools/manual";
+import { releases } from "../../test/tools/released";
 import { newestLevel } from "../base/feature-level";
 import { etcdLevel, keelsonVersion } from "../base/version";
 import { checkBuildRecord, executableName, releaseNotes, releaseTargets } from "./plan";
@@ -31,13 +32,14 @@ function script(name: string, ...flags: string[]) {
 }
 
 const template = readFileSync(join(import.meta.dir, "notes.md"), "utf8");
-const notesOf = (version: string) =>
-  releaseNotes(template, version, "https://example.com/Acme/keelson", releaseTargets);
+const notesOf = (version: string, changelog = pageText("CHANGELOG.md")) =>
+  releaseNotes(template, changelog, version, "https://example.com/Acme/keelson", releaseTargets);
 
 test("the notes say what is new, and then how to install the published files and images", () => {
   const notes = notesOf(keelsonVersion);
-  expect(notes.match(/(?<=^## ).*/gm)).toEqual([`What is new in ${keelsonVersion}`, "Install", "Upgrade"]);
-  expect(notes).not.toMatch(/[{}]/);
+  expect(notes).toStartWith(`## New in ${keelsonVersion}\n\n- `);
+  expect(notes.match(/(?<=^## ).*/gm)!.slice(-2)).toEqual(["Install", "Upgrade"]);
+  expect(notes).not.toMatch(/\{\w+\}|\]\((?!https:)/);
   for (const text of [
     `file=${executableName(keelsonVersion, "linux-x64")}\n`,
     `https://example.com/Acme/keelson/releases/download/v${keelsonVersion}/SHA256SUMS`,
@@ -48,15 +50,37 @@ test("the notes say what is new, and then how to install the published files and
     expect(notes).toContain(text);
 });
 
-test("the notes of another version are refused", () => {
-  expect(() => notesOf("99.0.0")).toThrow("what is new in 99.0.0");
+const exampleChangelog = `# Changelog
+## 1.2.0 (unreleased)
+### New in 1.2.0
+## 1.1.0
+### New in 1.1.0
+- [a](web/docs/a.md#b), [c](https://example.com/c), {version}
+## 1.0.0
+### New in 1.0.0
+`;
+
+test("the notes have only the changes of their release, with links to its tag", () => {
+  expect(notesOf("1.1.0", exampleChangelog)).toStartWith(
+    "## New in 1.1.0\n- [a](https://example.com/Acme/keelson/blob/v1.1.0/web/docs/a.md#b), " +
+      "[c](https://example.com/c), {version}\n\n## Install\n",
+  );
+});
+
+test.each(["1.2.0", "1.3.0"])("%s, which the changelog does not list as released, is refused", (version) => {
+  expect(() => notesOf(version, exampleChangelog)).toThrow(`CHANGELOG.md lacks the heading "## ${version}"`);
+});
+
+const loggedVersions = pageText("CHANGELOG.md").match(/(?<=^## )\S+/gm)!;
+
+test("the changelog has every release, newest first", () => {
+  const released = Object.keys(releases).toReversed();
+  expect(loggedVersions.slice(-released.length)).toEqual(released);
 });
 
 test("the manual has the feature level of this version", () => {
   // Between releases, the package still has the version of the last one.
-  const isUnreleased = pageText("src/release/notes.md").includes(`### Changes since ${keelsonVersion}`);
-  const [major, minor] = keelsonVersion.split(".").map(Number);
-  const version = isUnreleased ? `${major}.${minor! + 1}.0` : keelsonVersion;
+  const [version] = loggedVersions;
   expect(pageText("web/docs/upgrades.md").replaceAll(/ +/g, " ")).toContain(
     `| ${version} | ${newestLevel} |`,
   );

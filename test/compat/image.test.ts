@@ -78,6 +78,10 @@ test("both images contain the license and the notices", () => {
     expect(valuesOf(stage, "COPY")).toContain("--from=build /build/dist/doc/ /usr/share/doc/keelson/");
 });
 
+test("the build stage has the changelog, which is a page of the console", () => {
+  expect(valuesOf("build", "COPY").join(" ").split(" ")).toContain("CHANGELOG.md");
+});
+
 test("the manual's container is reachable only locally, and requires a token", () => {
   const command = /^docker run (.*)$/m.exec(manualBlock("container").replaceAll("\\\n", " "))![1]!;
   expect(command).toContain("-p 127.0.0.1:2379:2379");

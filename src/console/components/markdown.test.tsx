@@ -1,7 +1,5 @@
 /** @jsxImportSource #console */
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { assetAnswer } from "../assets";
 import { topics } from "../manual";
 import { markdown, slugOf } from "./markdown";
@@ -33,14 +31,13 @@ test("links between manual pages resolve", () => {
   );
 });
 
+test("links from and to the changelog resolve", () => {
+  const { body } = markdown("# T\n\n[a](web/docs/rest.md#jobs), [b](../../CHANGELOG.md)");
+  expect(body.text).toBe('<p><a href="/ui/help/rest#jobs">a</a>, <a href="/ui/help/changelog">b</a></p>');
+});
+
 test("the manual has no broken links", () => {
-  const folder = join(import.meta.dir, "../../../web/docs");
-  const pages = new Map(
-    [...new Bun.Glob("*.md").scanSync({ cwd: folder })].map((name) => [
-      name.slice(0, -3),
-      markdown(readFileSync(join(folder, name), "utf8")),
-    ]),
-  );
+  const pages = new Map(topics.map(({ name, text }) => [name, text]));
   let links = 0;
   for (const [name, { body }] of pages) {
     for (const [, page = "", part = ""] of body.text.matchAll(

@@ -189,7 +189,10 @@ function inline(tokens: readonly Token[] | undefined): Child {
       case "link": {
         const { href: written, tokens: content } = token as Tokens.Link;
         // The manual's Markdown files link to each other by file name. Turn "access.md" into "/ui/help/access".
-        const href = written.replace(/^([\w-]+)\.md(?=#|$)/, "/ui/help/$1");
+        // The changelog is at the top of the repository, so links from and to it have a path.
+        const href = written
+          .replace(/^\.\.\/\.\.\/CHANGELOG\.md/, "changelog.md")
+          .replace(/^(?:web\/docs\/)?([\w-]+)\.md(?=#|$)/, "/ui/help/$1");
         return /^(?:#|\/(?!\/)|https:\/\/)/.test(href) ? (
           <a href={href}>{inline(content)}</a>
         ) : (
