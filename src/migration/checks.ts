@@ -15,6 +15,7 @@ import { isTooLarge, type Store } from "./store";
 import type { SourceSnapshot } from "./target";
 
 interface CheckOptions {
+  readonly freezesSource: boolean;
   readonly discards: readonly string[] | undefined;
   /** The caller disposes of it, because the copy uses it too. */
   sourceSnapshot(): Promise<SourceSnapshot>;
@@ -30,9 +31,12 @@ export async function checkMigration(
 ): Promise<{ readonly report: Report; readonly refusal: string | undefined }> {
   await source.requireIntact();
   if (choice.refusal !== undefined)
-    return { report: await reportOn(source, store, choice, 0), refusal: choice.refusal };
+    return {
+      report: await reportOn(source, store, choice, 0, options.freezesSource),
+      refusal: choice.refusal,
+    };
   const scan = await scanSource(source, store, options);
-  const report = await reportOn(source, store, choice, scan.totalBytes);
+  const report = await reportOn(source, store, choice, scan.totalBytes, options.freezesSource);
   const { facts, revocations } = await gatherFacts(source, store, choice, scan.largestKey, options);
   const { discards, ...findings } = findingsOf(facts);
   return {

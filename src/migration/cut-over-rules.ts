@@ -3,11 +3,11 @@
  * carries out the decisions.
  *
  * A migration follows the source in rounds. A round reads the source's revision and applies the writes up to it. The
- * cut-over compares both clusters for the last time. Clients cannot write meanwhile, so it must be short: either they
- * have been stopped, or `--freeze-source` makes the source reject their writes.
+ * cut-over compares both clusters for the last time. Clients cannot write meanwhile, so it must be short: a freeze
+ * makes the source reject their writes. With `--freeze-source=false`, the operator stops them instead.
  */
 
-/** Without --freeze-source, the cut-over waits until the source has had no writes for this long. */
+/** Without a freeze, the cut-over waits until the source has had no writes for this long. */
 export const quietMs = 2_000;
 /** If a round takes longer than this, the backlog of writes may be too large for a short cut-over. */
 const roundMsMax = 2_000;
@@ -42,7 +42,7 @@ export interface Rehearsal {
 export interface CutOverFacts {
   /** The operator has asked for the cut-over. */
   readonly isToldToCutOver: boolean;
-  /** The user has passed `--freeze-source`. */
+  /** False if the user has passed `--freeze-source=false`. */
   readonly freezesSource: boolean;
   /** This run or an earlier one has frozen the source. */
   readonly isFrozen: boolean;

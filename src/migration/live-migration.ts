@@ -50,7 +50,8 @@ const upkeepIntervalMs = 10_000;
  * revisions that the target has not received yet.
  */
 const copiesMax = 3;
-const stopWritesText = "waiting for writes to the source to stop; stop its clients, or use --freeze-source";
+const stopWritesText =
+  "waiting for writes to the source to stop; stop its clients, or omit --freeze-source=false";
 
 /** The state that lasts as long as one watch on the source. */
 interface Watch {
@@ -68,6 +69,7 @@ export class LiveMigration {
   #compactedRevision: Revision = 0;
   #hasCaughtUp = false;
   #isFrozen = false;
+  #hasFreezeFailed = false;
   #hasWeakFreeze = false;
   #copies = 0;
   #upkeep = { atMs: 0, revision: 0 };
@@ -130,11 +132,14 @@ export class LiveMigration {
 
   #adviceAfter(error: unknown): string {
     const needsNewTarget = error instanceof HashesDiffer || error instanceof CorruptCluster;
-    const resume = needsNewTarget ? "" : ". The migration is incomplete; run the same command to resume it";
+    let resume = needsNewTarget ? "" : ". The migration is incomplete; run the same command to resume it";
+    if (this.#hasFreezeFailed)
+      resume +=
+        ". The source could not be frozen; if that recurs, stop its writers and add --freeze-source=false";
     if (!this.#isFrozen) return resume;
     const review =
       this.#hasWeakFreeze && this.#auth.copied?.enabled ? ", and review its users and roles" : "";
-    return `${resume}. The source is frozen; unfreeze it with keelson ctl alarm disarm --endpoints ${this.source.options.endpoints.join()}${review}`;
+    return `${resume}. The source ${this.#hasFreezeFailed ? "may be" : "is"} frozen; unfreeze it with keelson ctl alarm disarm --endpoints ${this.source.options.endpoints.join()}${review}`;
   }
 
   /** If access has changed under a weak freeze, the source stays frozen, because the next run would copy that change. */
@@ -149,10 +154,15 @@ export class LiveMigration {
   }
 
   /** The source counts as frozen even if the request fails, because it may have taken effect. */
-  #freeze(): Promise<void> {
-    assert(this.options.freezesSource, "a new freeze requires --freeze-source");
+  async #freeze(): Promise<void> {
+    assert(this.options.freezesSource, "--freeze-source=false forbids a new freeze");
     this.#isFrozen = true;
-    return this.source.freeze(true);
+    try {
+      await this.source.freeze(true);
+    } catch (error) {
+      this.#hasFreezeFailed = !this.source.signal.aborted;
+      throw error;
+    }
   }
 
   /** The hash at the revision that {@link run} has returned. It is separate, because clients need not wait for it. */

@@ -3,7 +3,7 @@ import { bytesOf, plural, shortened, written } from "../base/text/format";
 import { isSecure } from "../client/server-address";
 import { rootName } from "../state/auth/auth-table";
 import type { TargetChoice } from "./choose-target";
-import type { Store } from "./store";
+import { freezesWeakly, type Store } from "./store";
 
 type Topic =
   | "notCopied"
@@ -47,6 +47,7 @@ export async function reportOn(
   store: Store,
   choice: TargetChoice,
   keyBytes: number,
+  freezesSource: boolean,
 ): Promise<Report> {
   const [from, to] = [await inspect(source), await inspect(store)];
   from.hasAccounts ||= choice.earlier?.hasSourceUsers === true;
@@ -57,7 +58,7 @@ export async function reportOn(
     space: space(from, to, keyBytes),
     quotas: quotas ? `the target keeps its ${plural(quotas, "quota")}` : undefined,
     source: await earlierFreeze(source, choice),
-    freeze: (await source.hasWeakFreeze()) ? weakFreeze(from) : undefined,
+    freeze: freeze(from, freezesSource),
     tls: tls(from, to),
     logins: logins(from, to),
     rootPassword: rootPassword(from, to),
@@ -126,11 +127,15 @@ export async function sourceSpaceWarning(source: Store): Promise<string | undefi
   );
 }
 
-function weakFreeze({ status, hasAuth }: Side): string {
+function freeze({ status, hasAuth }: Side, freezesSource: boolean): string {
+  if (!freezesSource)
+    return "off, so the source keeps accepting writes after the cut-over, and the target does not get them";
+  const effect = "the source rejects writes from the cut-over on";
+  if (!freezesWeakly(status.version)) return effect;
   const access =
     ". While it is frozen, any client can list and change its users and roles, and so read all keys. Such changes are not " +
     "copied. Restarting its members restores the permission checks; review its users before you use it again";
-  return `on etcd ${status.version}, a NOSPACE alarm undoes --freeze-source, so stop the source after the cut-over${hasAuth === false ? "" : access}`;
+  return `${effect}. On etcd ${status.version}, a NOSPACE alarm undoes that, so stop the source after the cut-over${hasAuth === false ? "" : access}`;
 }
 
 function tls({ tls: from }: Side, { tls: to }: Side): string {

@@ -61,7 +61,7 @@ async function migrate(bench: Bench, isLive: boolean) {
       `--to=${servers.map(({ url }) => url).join()}`,
       `--work-dir=${bench.scratch}`,
     ];
-    if (isLive) flags.push("--freeze-source");
+    if (!isLive) flags.push("--freeze-source=false");
     const startedAtMs = performance.now();
     const child = Bun.spawn([...keelsonCommand(), "migrate", "--cut-over", "-w", "json", ...flags], {
       stderr: "pipe",

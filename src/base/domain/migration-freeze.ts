@@ -1,5 +1,5 @@
 /**
- * `keelson migrate --freeze-source` blocks writes with a CORRUPT alarm, because etcd's API has no other way. Whatever
+ * `keelson migrate` blocks writes with a CORRUPT alarm, because etcd's API has no other way. Whatever
  * reports alarms must tell that alarm from real corruption.
  */
 import { hex16, type MemberId } from "../ids";

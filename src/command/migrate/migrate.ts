@@ -8,7 +8,7 @@ import { copyingClients } from "../../base/domain/copying-clients";
 import type { Revision } from "../../base/ids";
 import { checkMigration } from "../../migration/checks";
 import { chooseTarget } from "../../migration/choose-target";
-import { releaseTarget } from "../../migration/release";
+import { releaseTarget, requireLostSource } from "../../migration/release";
 import { sourceSpaceWarning } from "../../migration/report";
 import { LiveMigration } from "../../migration/live-migration";
 import { hasSameAuth, takeSnapshot } from "../../migration/source";
@@ -52,7 +52,11 @@ const runningFlags = inGroup("Between running clusters", {
     boolean,
     "cut over as soon as the target has caught up, without waiting for Enter or SIGUSR2",
   ),
-  "freeze-source": flag(boolean, "make the source read-only at the cut-over, by raising a CORRUPT alarm"),
+  "freeze-source": flag(
+    boolean,
+    "make the source read-only at the cut-over, with a CORRUPT alarm; if false, its later writes never reach the target",
+    { fallback: "true" },
+  ),
   overwrite: flag(boolean, "replace existing keys on the target; the copied keys get new revisions"),
   "reset-target": flag(
     boolean,
@@ -118,7 +122,7 @@ export const migrateCommand = command({
   examples: [
     "% --from etcd-1:2379 --to db-1:2379 --dry-run",
     "% --from etcd-1:2379 --to db-1:2379 --reset-target",
-    "% --from db-1 --to etcd-1 --cut-over --freeze-source",
+    "% --from db-1 --to etcd-1 --cut-over",
     "% --from-data-dir /var/lib/etcd --data-dir /var/lib/keelson",
     "% --to-etcd --data-dir /var/lib/etcd",
   ],
@@ -142,7 +146,11 @@ export const migrateCommand = command({
       return fromDirectory(flags);
     }
     refuse(stopped, "requires --from-data-dir; to migrate between running clusters, use --from and --to");
-    if (flags.release === true) refuse(["dry-run", "freeze-source"], "cannot be used with --release");
+    if (flags.release === true)
+      refuse(
+        flags.freezeSource ? ["dry-run", "freeze-source"] : ["dry-run"],
+        "cannot be used with --release",
+      );
     else if (flags.from === undefined && flags.to === undefined)
       throw new BadUsage("specify --from, --to, --from-data-dir or --to-etcd; see --help");
     if (flags.to === undefined || (flags.from === undefined && flags.release !== true)) {
@@ -305,7 +313,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   });
   const spaceWarning = await sourceSpaceWarning(source);
   if (spaceWarning !== undefined) say(`warning: ${spaceWarning}`);
-  const freezesSource = flags.freezeSource === true;
+  const freezesSource = flags.freezeSource;
   const workDirectory = flags.workDir ?? tmpdir();
   const snapshotOf = (of: Store) =>
     withProgress((progress) => takeSnapshot(of, workDirectory, progress), progressOf(flags));
@@ -316,6 +324,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   using cleanUp = new DisposableStack();
   cleanUp.defer(() => unused.pop()?.[Symbol.dispose]());
   const { report, refusal } = await checkMigration(source, store, choice, {
+    freezesSource,
     discards: flags.discard,
     snapshotOf,
     sourceSnapshot: async () => (unused[0] = await snapshotOf(source)),
@@ -351,9 +360,9 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
     following() {
       if (isTold) return;
       cleanUp.defer(onEnter(() => (isTold = true)));
-      const first = freezesSource ? "" : "stop the writers, then ";
+      const action = freezesSource ? "freeze the source and cut over," : "cut over, stop the writers, then";
       say(
-        `following the source at revision ${target.revision}. To cut over, ${first}press Enter or run: kill -USR2 ${process.pid}`,
+        `following the source at revision ${target.revision}. To ${action} press Enter or run: kill -USR2 ${process.pid}`,
       );
     },
   });
@@ -395,6 +404,7 @@ async function release(call: MigrateCall): Promise<void> {
     await connectionOf("--to", targetFlagsOf(flags, process.env), say),
     new AbortController().signal,
   );
+  if (flags.freezeSource) await requireLostSource(store);
   const released = await releaseTarget(store, displayOf(call));
   printFacts(flags, { ...released });
   if (!("snapshot" in released))

@@ -9,7 +9,7 @@ const frozen: Obstacle = {
   cause: "frozen",
   word: "Frozen by a migration",
   sentence:
-    "Writes are rejected because keelson migrate --freeze-source was run. The data is intact, but reads do not include writes to the target.",
+    "Writes are rejected because keelson migrate has frozen this cluster for a cut-over. The data is intact, but reads do not include writes to the target.",
   reasons: [unfreezeAdvice],
 };
 

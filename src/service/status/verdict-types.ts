@@ -10,7 +10,7 @@ import type { MemberStatus } from "./member-status";
 export const verdictCauses = [
   /** The cluster is the target of a migration that has not been cut over. */
   "migration",
-  /** The cluster was the source of `keelson migrate --freeze-source`. */
+  /** The cluster was the source of `keelson migrate`. */
   "frozen",
   /** The database has reached its quota. */
   "quota",

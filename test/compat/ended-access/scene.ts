@@ -288,6 +288,8 @@ export class Scene {
     return run([
       "migrate",
       "--cut-over",
+      // Later tests still use the source.
+      "--freeze-source=false",
       ...source,
       `--to=${target.endpoints}`,
       `--cluster-secret-file=${target.secretFile}`,

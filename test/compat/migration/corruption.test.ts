@@ -49,7 +49,7 @@ test("a CORRUPT alarm stops the cut-over, the preview and the imports of a direc
   await using stage = new Stage();
   const { from, source, migrate } = await pairOf(stage, quickEtcd(), startKeelson());
   const memberID = (await put(source, "a")).header!.memberId;
-  const run = migrate("--freeze-source");
+  const run = migrate();
   await run.says("following");
   await source.call("alarm", { action: AlarmAction.ACTIVATE, alarm: AlarmType.CORRUPT, memberID });
   run.child.kill("SIGUSR2");

@@ -11,7 +11,16 @@ import type { Display, Target } from "../../../src/migration/target";
 import type { EtcdRow } from "../../../src/storage/etcd-files/database";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { etcdReleases } from "./etcd-releases";
-import { bytes, hashOf, put, Stage, valuesOf } from "./support";
+import {
+  bytes,
+  hashOf,
+  pairOf,
+  put,
+  quickEtcd as newestEtcd,
+  Stage,
+  valuesOf,
+  withoutFreeze,
+} from "./support";
 
 const display: Display = { say() {}, during: (_line, work) => work(() => {}) };
 const options: LiveMigrationOptions = {
@@ -25,6 +34,47 @@ const storeOf = (...endpoints: string[]) => new Store("--from", { endpoints }, n
 
 /** The servers of all releases at once would overload two cores. */
 const sideBySide = test.concurrentIf(etcdReleases.length === 1);
+
+test.each([
+  ["etcd to Keelson", newestEtcd, startKeelson],
+  ["Keelson to etcd", startKeelson, newestEtcd],
+])("by default, the source acknowledges no write after a cut-over from %s", async (_, from, to) => {
+  await using stage = new Stage();
+  const { source, target, migrate } = await pairOf(stage, from(), to());
+  await put(source, "a");
+  const preview = await migrate("--dry-run").result();
+  await put(source, "after the preview");
+  const result = await migrate("--cut-over").result();
+  expect(await put(source, "late").catch(String)).toContain("corrupt cluster");
+  expect(await valuesOf(target)).toEqual({ a: "v", "after the preview": "v" });
+  expect([preview, result]).toMatchObject([
+    { freeze: "the source rejects writes from the cut-over on" },
+    { sourceFrozen: true },
+  ]);
+});
+
+test("--freeze-source=false leaves the source writable, and says so", async () => {
+  await using stage = new Stage();
+  const { source, migrate } = await pairOf(stage, newestEtcd(), startKeelson());
+  const run = migrate("--cut-over", withoutFreeze);
+  expect(await run.result()).toMatchObject({ sourceFrozen: false });
+  expect(run.said()).toContain("Freeze: off");
+  await put(source, "late");
+});
+
+test("a source that cannot be frozen is not cut over", async () => {
+  await using stage = new Stage();
+  const pair = await pairOf(stage, newestEtcd(), startKeelson());
+  using source = storeOf(pair.from.url);
+  using store = storeOf(pair.to.url);
+  source.freeze = () => Promise.reject(new Error("refused"));
+  using target = await (await chooseTarget(source, store, { display })).open();
+  await expect(new LiveMigration(source, store, target, options).run()).rejects.toThrow(
+    /could not be frozen.*--freeze-source=false. The source may be frozen/,
+  );
+  await put(pair.source, "still writable");
+  expect(await put(pair.target, "early").catch(String)).toContain("after the cut-over");
+});
 
 describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
   sideBySide.each([
@@ -100,7 +150,7 @@ describe.each(etcdReleases)("etcd %s", (_release, quickEtcd) => {
     const [from, to] = await Promise.all([stage.own(quickEtcd()), stage.own(startKeelson())]);
     const client = stage.client(from.url);
     for (const value of ["1", "2"]) await put(client, "a", value);
-    const migration = stage.migrate("--from", from.url, "--to", to.url, "--freeze-source");
+    const migration = stage.migrate("--from", from.url, "--to", to.url);
     await migration.says("following");
     await change(client);
     migration.child.kill("SIGUSR2");

@@ -60,6 +60,7 @@ test("the migration page works as documented", async () => {
     [
       /^Not copied: .*alarms/,
       /^Target: .*1 key, revision 2.*saved/,
+      /^Freeze: the source rejects writes/,
       /^TLS: clients need the target's CA .*keelson credentials/,
       /^Logins: .*deletes "web"$/,
       /^Root password: replaced by the source's.*secret still logs in/,

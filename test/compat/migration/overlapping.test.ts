@@ -14,6 +14,7 @@ import {
   quickEtcd,
   Stage,
   valuesOf,
+  withoutFreeze,
 } from "./support";
 
 const root = { name: "root", password: "pw" };
@@ -23,7 +24,7 @@ test("a forgotten run stops when another one takes over an etcd target", async (
   const { source, target, migrate } = await pairOf(stage, startKeelson(), quickEtcd());
   const forgotten = migrate();
   await forgotten.says("following");
-  await migrate("--cut-over").result();
+  await migrate("--cut-over", withoutFreeze).result();
   await put(target, "a", "live");
   await put(source, "a", "late");
   await forgotten.says("another run has continued");

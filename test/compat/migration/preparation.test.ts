@@ -13,7 +13,7 @@ import { newSecureCluster, quickFlags, urlOf } from "../../tools/secure-cluster"
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { Terminal } from "../../tools/terminal";
 import { until } from "../../tools/until";
-import { atOnce, bytes, hashOf, put, Stage, valuesOf } from "./support";
+import { atOnce, bytes, hashOf, put, Stage, valuesOf, withoutFreeze } from "./support";
 
 const resetting = ["--reset-target", "--yes", ...atOnce];
 const migrateIn = (stage: Stage, folder: string, ...words: string[]) =>
@@ -155,8 +155,7 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   );
 
   using terminal = new Terminal(200);
-  const start = () =>
-    terminal.start(`cd ${folder}; keelson migrate ${sides.join(" ")} --reset-target --freeze-source`);
+  const start = () => terminal.start(`cd ${folder}; keelson migrate ${sides.join(" ")} --reset-target`);
   await start();
   await terminal.shows(/3 keys[^]*\[y\/N\]/);
   terminal.press("n", "Enter");
@@ -190,7 +189,9 @@ test("release 0.4.0 is a source and a target, but is not reset", async () => {
   const source = stage.client(keelson.url);
   await put(source, "a");
   const sides = ["--from", keelson.url, "--to", old.url];
-  expect(await stage.migrate(...sides, "--cut-over").result()).toMatchObject({ comparedBy: "hashkv" });
+  expect(await stage.migrate(...sides, "--cut-over", withoutFreeze).result()).toMatchObject({
+    comparedBy: "hashkv",
+  });
   await source.call("put", { key: bytes("large"), value: randomBytes(1_200_000) });
   const refused = stage.migrate(...sides, ...resetting);
   expect(await refused.refusal()).toContain("requires Keelson 0.5.0");

@@ -6,9 +6,10 @@ import { ensureReleased } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "./etcd-releases";
-import { atOnce, bytes, discarding, pairOf, put, quickEtcd, Stage, valuesOf } from "./support";
+import { atOnce, bytes, discarding, pairOf, put, quickEtcd, Stage, valuesOf, withoutFreeze } from "./support";
 
-const resetting = ["--reset-target", "--yes", "--cut-over"];
+/** A frozen source would stop a reset before the checks that these tests are about. */
+const resetting = ["--reset-target", "--yes", "--cut-over", withoutFreeze];
 const addUser = (client: GrpcClient, name: string) =>
   client.call("userAdd", { name, options: { noPassword: true } });
 const usersOf = async (client: GrpcClient) => (await client.call("userList", {})).users;
@@ -27,7 +28,7 @@ test("a script that runs again does not reset the live target", async () => {
   await put(target, "live", "later");
   const later = await migrate(...resetting, ...discarding(refusal)).refusal();
   expect([await valuesOf(target), await usersOf(target)]).toEqual([{ a: "v", live: "later" }, []]);
-  await migrate(...resetting, "--freeze-source", ...discarding(later)).result();
+  await migrate(...resetting, ...discarding(later)).result();
   expect(await valuesOf(target)).toEqual({ a: "v" });
 });
 
@@ -36,8 +37,8 @@ test("a repetition does not replay the source's expiry of a lease that the targe
   const { source, target, migrate } = await pairOf(stage, quickEtcd(), startKeelson());
   await source.call("leaseGrant", { ID: 42n, TTL: 600n });
   await put(source, "lock", "v", 42n);
-  await migrate("--cut-over").result();
-  expect(await migrate("--cut-over").refusal()).toContain("lease 2a");
+  await migrate("--cut-over", withoutFreeze).result();
+  expect(await migrate("--cut-over", withoutFreeze).refusal()).toContain("lease 2a");
   await source.call("leaseRevoke", { ID: 42n });
   const refusal = await migrate("--yes", ...atOnce).refusal();
   expect(await valuesOf(target)).toEqual({ lock: "v" });
@@ -114,7 +115,7 @@ if (isFullLevel) {
       await Promise.all([put(source, "a"), addUser(source, "alice")]);
       await interrupt();
       await addUser(source, "bob");
-      const running = migrate("--freeze-source");
+      const running = migrate();
       await running.says("following");
       await target.call("userDelete", { name: "alice" });
       await addUser(source, "carol");
@@ -170,11 +171,15 @@ if (isFullLevel) {
     await using stage = new Stage();
     const { from, to, source, target, migrate } = await pairOf(stage, quickEtcd(), startKeelson());
     await put(source, "a");
-    await migrate("--cut-over").result();
+    await migrate("--cut-over", withoutFreeze).result();
     await Promise.all([put(target, "b"), addUser(target, "alice")]);
-    await stage.migrate("--from", to.url, "--to", from.url, "--cut-over").result();
+    await stage.migrate("--from", to.url, "--to", from.url, "--cut-over", withoutFreeze).result();
     await put(source, "c");
-    expect(await migrate("--cut-over").result()).toMatchObject({ keys: 3, leases: 0, users: 1 });
+    expect(await migrate("--cut-over", withoutFreeze).result()).toMatchObject({
+      keys: 3,
+      leases: 0,
+      users: 1,
+    });
     expect((await target.call("leaseLeases", {})).leases).toEqual([]);
     await put(target, "d");
     expect(await migrate(...resetting).refusal()).toContain("already ended");

@@ -11,7 +11,18 @@ import { runToEnd } from "../../tools/install";
 import { freePorts, scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "./etcd-releases";
-import { atOnce, bytes, discarding, hashOf, put, quickEtcd, Stage, startWriters, valuesOf } from "./support";
+import {
+  atOnce,
+  bytes,
+  discarding,
+  hashOf,
+  put,
+  quickEtcd,
+  Stage,
+  startWriters,
+  valuesOf,
+  withoutFreeze,
+} from "./support";
 
 const root = { name: "root", password: "root-pw" };
 
@@ -35,7 +46,7 @@ describe.each(etcdReleases)("etcd %s", (release, startEtcd) => {
     ]);
     const source = stage.client(etcd.url, root);
     const target = stage.client(cluster.endpoints, root);
-    const flags = ["--user", "root:root-pw", "--freeze-source"];
+    const flags = ["--user", "root:root-pw"];
     expect(
       await stage.migrate("--from", etcd.url, "--to", cluster.endpoints, "--user", "root:wrong").refusal(),
     ).toMatch(/--from: .*authentication failed.*--user/);
@@ -119,7 +130,7 @@ describe.each(etcdReleases)("etcd %s", (release, startEtcd) => {
       revision: (await put(source, "/ver/b", "again")).header!.revision,
       physical: true,
     });
-    expect(await stage.migrate(...sides, "--cut-over").result()).toMatchObject({
+    expect(await stage.migrate(...sides, "--cut-over", withoutFreeze).result()).toMatchObject({
       comparedBy: "hashkv",
       sourceFrozen: false,
     });
@@ -156,7 +167,7 @@ describe.each(etcdReleases)("etcd %s", (release, startEtcd) => {
     expect(await stage.migrate(...sides).refusal()).toContain("already contains data");
     expect(await valuesOf(target)).toEqual({ own: "v" });
 
-    const disturbed = stage.migrate(...sides, "--overwrite", "--freeze-source");
+    const disturbed = stage.migrate(...sides, "--overwrite");
     await disturbed.says("following");
     await put(target, "a", "of another writer");
     disturbed.child.kill("SIGUSR2");

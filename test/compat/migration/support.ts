@@ -56,7 +56,9 @@ export class Stage extends AsyncDisposableStack {
   }
 }
 
-export const atOnce = ["--cut-over", "--freeze-source"];
+export const atOnce = ["--cut-over"];
+/** Leaves the source writable. */
+export const withoutFreeze = "--freeze-source=false";
 
 /** The flag that a refusal asks for. */
 export const discarding = (refusal = ""): string[] => /--discard \w+/.exec(refusal)![0].split(" ");

@@ -4,7 +4,7 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { untilCondition } from "../../tools/conditions";
 import { freePorts, scratchDir, type Server, startKeelson } from "../../tools/server";
-import { atOnce, put, quickEtcd, Stage, valuesOf } from "../migration/support";
+import { atOnce, put, quickEtcd, Stage, valuesOf, withoutFreeze } from "../migration/support";
 import { RecordingProxy } from "./proxy";
 import {
   compactAll,
@@ -130,6 +130,27 @@ test.concurrent(
     expect(revision).toBeGreaterThan(6e9);
   },
 );
+
+test.concurrent("by default, a standby is not promoted beside a source that accepts writes", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  await put(source, "key");
+  const [standby, rehearsal] = [await startStandby(stage, etcd.url), await startStandby(stage, etcd.url)];
+  for (const one of [standby, rehearsal]) await untilCaughtUp(one);
+  expect(await stage.migrate("--release", "--to", standby.url).refusal()).toContain(
+    "source is still running",
+  );
+  expect(await put(stage.client(standby.url), "own").catch(String)).toContain("read-only standby");
+
+  await stage.migrate("--release", "--to", rehearsal.url, withoutFreeze).result();
+  await put(stage.client(rehearsal.url), "own");
+  await put(source, "last");
+
+  await stage.migrate("--from", etcd.url, "--to", standby.url, "--cut-over").result();
+  expect(await put(source, "late").catch(String)).toContain("corrupt cluster");
+  expect(await valuesOf(stage.client(standby.url))).toEqual({ key: "v", last: "v" });
+});
 
 test.concurrent("a standby falls behind a source whose clients have moved to another cluster", async () => {
   await using stage = new Stage();

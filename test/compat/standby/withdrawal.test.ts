@@ -7,7 +7,7 @@ import { untilCondition } from "../../tools/conditions";
 import { type startEtcd, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
-import { bytes, enableAuth, put, quickEtcd, Stage, startWriters } from "../migration/support";
+import { bytes, enableAuth, put, quickEtcd, Stage, startWriters, withoutFreeze } from "../migration/support";
 import { putLarge } from "./slow-source";
 import {
   addReader,
@@ -108,7 +108,15 @@ test.concurrent(
     await using stage = new Stage();
     const { server, source, standby, copy } = await standbyWithReader(stage, quickEtcd);
     startWriters(source, "busy/");
-    const run = stage.migrate("--from", server.url, "--to", standby.url, "--user=root:secret", "--cut-over");
+    const run = stage.migrate(
+      "--from",
+      server.url,
+      "--to",
+      standby.url,
+      "--user=root:secret",
+      "--cut-over",
+      withoutFreeze,
+    );
     await run.says("waiting for writes");
     await source.call("userDelete", { name: "eve" });
     await untilWithdrawn(copy, "eve");

@@ -31,7 +31,16 @@ async function runScript(
     .connectionFlags()
     .map((flag) => flag.replace("--", "--to-").replace("-endpoints", ""));
   const result = await operator.run(
-    ["migrate", ...flags, "--yes", "--cut-over", `--from=${source.server.url}`, ...target],
+    // A source that stays writable gives the repetitions something to copy.
+    [
+      "migrate",
+      ...flags,
+      "--yes",
+      "--cut-over",
+      "--freeze-source=false",
+      `--from=${source.server.url}`,
+      ...target,
+    ],
     { interruption },
   );
   journal.note(`keelson migrate: exit code ${result.code}: ${outputOf(result)}`);

@@ -55,18 +55,18 @@ async function expectPromoted(
 /** The client writes until etcd is frozen. */
 export async function cutOver(scene: Scene): Promise<void> {
   const { etcd, observer } = scene;
-  await migrate(scene, [...cutOverFlags(scene), "--freeze-source"]);
+  await migrate(scene, cutOverFlags(scene));
   await Promise.all([etcd.stopWriter(), observer.stop()]);
   await observer.compare([etcd]);
   await expectPromoted(scene, etcd.acknowledged, (found) => found === etcd.acknowledged);
 }
 
-/** The command pauses the standby once the writes have stopped, and then checks for two more seconds that none arrives. */
+/** Without a freeze, the command pauses the standby once the writes have stopped, and then checks for two more seconds that none arrives. */
 export async function abandonCutOver(scene: Scene): Promise<void> {
   const { rng, journal, standby, etcd } = scene;
   for (const signal of ["SIGINT", "SIGKILL"] as const) {
     await etcd.stopWriter();
-    await migrate(scene, cutOverFlags(scene), {
+    await migrate(scene, [...cutOverFlags(scene), "--freeze-source=false"], {
       after: /paused the standby/,
       delayMs: rng.below(200),
       signal,
