@@ -460,6 +460,7 @@ step_copy() {
   has_metric "$etcd_pod" 'etcd_server_is_leader 0$' || fail "run this step on a node whose etcd is a follower"
   etcd_url=$(etcd_flag advertise-client-urls)
   echo "Leave this step running. Press Enter only when \"$0 cut-over\" is waiting on all nodes."
+  # The installed executable may be older than this script. Up to 0.8.0, it freezes only on request.
   keelson migrate --from "$etcd_url" --to "${etcd_url%:2379}:12379" "${tls[@]}" --freeze-source
   succeed "Keelson has taken over the data"
 }
@@ -777,7 +778,8 @@ restore_snapshot() {
   [ -e "$snapshot" ] || fail "$snapshot does not exist: copy it from the node on which you ran \"roll-back save\""
   echo "Converting the snapshot for etcd"
   rm -rf "$restored_data"
-  keelson snapshot restore "$snapshot" --data-dir "$restored_data" --name "$(etcd_flag name)" \
+  # The snapshot has every write, so no revision is reused. "undo_restore" also relies on an unchanged revision.
+  keelson snapshot restore "$snapshot" --bump-revision 0 --data-dir "$restored_data" --name "$(etcd_flag name)" \
     --initial-cluster "$(paste -sd, "$state/members")" \
     --initial-advertise-peer-urls "$(etcd_flag initial-advertise-peer-urls)"
   keelson migrate --to-etcd --data-dir "$restored_data"

@@ -8,7 +8,7 @@ import { etcdFixture } from "../../fixtures/etcd/fixtures";
 import { ensureEtcd } from "../../tools/etcd";
 import { manualPath, markedBlocks, pageText } from "../../tools/manual";
 import { newSecureCluster, quickFlags } from "../../tools/secure-cluster";
-import { freePorts, startEtcd } from "../../tools/server";
+import { freePorts, startEtcd, startKeelson } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
 import { hashOf, put, Stage, valuesOf } from "./support";
 
@@ -48,6 +48,9 @@ test("the migration page works as documented", async () => {
   ];
 
   expect(await run("moving from a snapshot").output()).toContain(String(expected.hashkv.hash));
+  const restored = await stage.own(startKeelson({ dataDir: join(folder, "from-snapshot") }));
+  expect((await hashOf(stage.client(restored.url))).hash).toBe(expected.hashkv.hash);
+  await restored.kill();
   expect(await run("moving from a directory").output()).toMatch(new RegExp(`keys +${expected.count}\n`));
 
   const source = etcdFixture("3.6.16/auth");

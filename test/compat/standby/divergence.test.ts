@@ -182,7 +182,8 @@ test.concurrent("a new standby follows a source whose revision was bumped withou
   const folder = scratchDir("bumped");
   const [file, dataDir] = [join(folder, "saved.db"), join(folder, "data")];
   await keelson(stage, "snapshot", "save", file, `--endpoints=${original.url}`).output();
-  await keelson(stage, "snapshot", "restore", file, `--data-dir=${dataDir}`, "--bump-revision=50").output();
+  const bump = ["--bump-revision=50", "--mark-compacted=false"];
+  await keelson(stage, "snapshot", "restore", file, `--data-dir=${dataDir}`, ...bump).output();
   const bumped = await stage.own(startKeelson({ dataDir }));
   const source = stage.client(bumped.url);
   await put(source, "after");
