@@ -2,6 +2,7 @@
 import { expect, test } from "bun:test";
 import { cpSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { allKeys } from "../../../src/migration/cluster-reader";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
 import { type ClusterMember, startCluster } from "../../tools/cluster";
 import { ensureEtcd } from "../../tools/etcd";
@@ -127,7 +128,9 @@ test("a killed cluster migrates from the directories of a majority, but not of a
   await cluster.ready(60_000);
   for (const { clientUrl } of cluster.members) expect(await hashOf(stage.client(clientUrl))).toEqual(hash);
   const alone = await stage.own(startKeelson({ dataDir: leader.dataDir, flags: ["--force-new-cluster"] }));
-  expect(await hashOf(stage.client(alone.url))).toEqual(hash);
+  // A forced recovery raises the store's revision, but not those of the keys.
+  const keysAt = async (url: string) => (await stage.client(url).call("range", allKeys)).kvs;
+  expect(await keysAt(alone.url)).toEqual(await keysAt(cluster.members[0]!.clientUrl));
 });
 
 test("a write that etcd acknowledged is kept even if Keelson would have rejected it", async () => {
