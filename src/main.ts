@@ -38,7 +38,8 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
       const { StopSignals } = await import("./server/process/stop-signals");
       const signals = new StopSignals();
       const { serve } = await import("./server/process/serve");
-      await serve(parsed.options, parsed.warnings, name === "etcd", signals);
+      const asEtcd = name === "etcd";
+      await serve({ ...parsed.options, keepsRevisions: asEtcd }, parsed.warnings, asEtcd, signals);
       break;
     }
     case "check": {

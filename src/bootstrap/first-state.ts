@@ -22,6 +22,7 @@ import type { Lineage } from "../state/lineage";
 import { rebaseState } from "../state/restore/rebase";
 import { StateMachine } from "../state/state-machine";
 import { syncPath, systemDisk } from "../storage/disk";
+import { saysFull } from "../storage/disk-full";
 import type { Contents } from "../storage/etcd-files/import";
 import { lockFileName } from "../storage/lock";
 import { BadSnapshot, contentsOf } from "../storage/snapshot-file";
@@ -157,13 +158,6 @@ export function removeUnfinished(places: MemberPlaces): void {
 
 function logDirectoryOf({ dataDirectory, walDirectory }: MemberPlaces): string {
   return resolve(walDirectory ?? join(dataDirectory, "log"));
-}
-
-export function saysFull(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
-  const codes = ["ENOSPC", "EDQUOT", "SQLITE_FULL", "SQLITE_IOERR_SHMSIZE"];
-  const { code } = error as { code?: unknown };
-  return error instanceof LogFullError || codes.includes(String(code)) || saysFull(error.cause);
 }
 
 function rebaseOpen(

@@ -10,16 +10,13 @@ export interface RestoredMember {
   readonly initialAdvertisePeerUrls: readonly string[];
 }
 
-/**
- * Adds the remedy for a copy of a running member, which a start cannot tell from a log that has lost entries. The
- * revision is raised because clients have seen later revisions than the copy has.
- */
+/** Adds the remedy for a copy of a running member, which a start cannot tell from a log that has lost entries. */
 export function withCopyAdvice(error: LogDamagedError, member: RestoredMember): LogDamagedError {
   const preparation = member.walDirectory === undefined ? "" : `${withoutLog(member)} && `;
   const advice =
     `${error.advice}. If this directory was copied while its member was running, as by kubeadm upgrade, it cannot ` +
     "rejoin its cluster, but it can be restored as a new cluster: run " +
-    `\`${preparation}${restoreCommand(member)} --bump-revision 1000000000 --mark-compacted\`, ` +
+    `\`${preparation}${restoreCommand(member)}\`, ` +
     `and start with ${newPlaces(member)}`;
   return new LogDamagedError(error.file, error.offset, error.reason, advice);
 }

@@ -228,6 +228,8 @@ export interface ServerOptions {
   /** Only with {@link joinEndpoints}: the member stays a learner instead of becoming a voter. */
   readonly joinAsLearner: boolean;
   readonly forceNewCluster: boolean;
+  /** Set under the name `etcd`: a forced recovery keeps the revision and the history, as etcd's does. */
+  readonly keepsRevisions?: boolean;
   /** How long a starting member waits for a leader. After this time it serves clients anyway. */
   readonly clusterReadyTimeoutMs: number;
   readonly strictReconfigurationCheck: boolean;

@@ -21,13 +21,16 @@ import { DamagedStateError } from "../state/database/damage";
 import { withKeys } from "../state/database/sealer";
 import { managedKind, managedName } from "../state/managed-record";
 import type { StateMachine } from "../state/state-machine";
+import { saysFull } from "../storage/disk-full";
 import { KeyRing } from "../storage/encryption/key-ring";
 import type { IndexFile } from "../storage/index-file";
+import { DatabaseFullError } from "../storage/jobs/job-thread";
 import { readWholeFile, writeWholeFile } from "../storage/whole-files";
 import { keepStartReserve, releaseStartReserve } from "../storage/start-reserve";
 import { createLog, logExists, openLog } from "../storage/wal/open-log";
 import type { DurableLog, LogEncoding, LogIdentity, LogObserver, RecoveredLog } from "../storage/wal/types";
 import { chooseActiveKey } from "./encryption/active-key";
+import { finishRecovery, type ForcedEntry, unfinishedRecovery } from "./finish-recovery";
 import { loadState } from "./integrity/load-state";
 import { foundCluster, type Founding, standAlone } from "./membership/bootstrap";
 import {
@@ -46,6 +49,7 @@ import { keepData } from "../base/text/keep-data";
 interface DataDirectoryOptions extends MemberOptions {
   /** Logs a startup message, for example how long it took to rebuild the key index. */
   readonly report: (message: string, fields: Record<string, unknown>, level?: "warn") => void;
+  readonly fatal: MemberEvents["fatal"];
   readonly logObserver?: LogObserver;
   readonly logEncoding: LogEncoding;
   readonly keyRing: KeyRing;
@@ -104,8 +108,15 @@ export const scratchName = "snapshot-0.tmp";
 /** Matches temporary files, including those left by earlier releases, and SQLite's companion files such as `-wal`. */
 const scratchPattern = /^snapshot-\d+\.tmp(-wal|-shm|-journal)?$/;
 
-/** Opens the member's data, or creates it for a new member. Throws if any of it is damaged. */
-async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): Promise<OpenedData> {
+/**
+ * Opens the member's data, or creates it for a new member. Throws if any of it is damaged. `isReopening` is true after
+ * a forced recovery has changed the files.
+ */
+async function openDataDirectory(
+  options: DataDirectoryOptions,
+  ports: Ports,
+  isReopening = false,
+): Promise<OpenedData> {
   const { disk } = ports;
   const logDirectory = logDirectoryOf(options);
   disk.makeDirectory(options.dataDirectory);
@@ -166,16 +177,45 @@ async function openDataDirectory(options: DataDirectoryOptions, ports: Ports): P
     });
   });
   assert(found !== undefined, "the log was opened without reading its state");
-  const isForced = options.forceNewCluster === true && !begins;
+  const isForced = options.forceNewCluster === true && !begins && !isReopening;
+  let isInUse = false;
   try {
-    return await completeOpening({ ...options, forceNewCluster: isForced }, ports, opened, found);
-  } catch (error) {
+    const data = await completeOpening({ ...options, forceNewCluster: isForced }, ports, opened, found);
+    const forced = dueRecovery(options, data);
+    isInUse = forced === undefined;
+    if (forced === undefined) return data;
+    if (isReopening && data.state.appliedIndex === forced.index)
+      throw recoveryLacksSpace(options, `old segments in ${logDirectory} could not be deleted`);
+    // A crash may have come before the marker, and this start may lack the flag.
+    if (!isForced && !isReopening) await noteForced(options.dataDirectory, forced.index, disk);
+    const unapplied = entriesBetween(data.log, data.state.appliedIndex + 1, forced.index);
+    await finishRecovery({ ...data, unapplied }, forced, options, ports).catch((error: unknown) => {
+      const isFull = saysFull(error) || error instanceof DatabaseFullError;
+      throw isFull ? recoveryLacksSpace(options, messageOf(error)) : error;
+    });
+  } finally {
     // A managed process outlives a failed start.
-    found.database.close();
-    found.indexFile?.close();
-    await opened.log.close();
-    throw error;
+    if (!isInUse) {
+      found.database.close();
+      found.indexFile?.close();
+      await opened.log.close();
+    }
   }
+  return openDataDirectory(options, ports, true);
+}
+
+function dueRecovery(
+  { keepsRevisions }: MemberOptions,
+  opened: Pick<OpenedData, "log" | "recovered">,
+): ForcedEntry | undefined {
+  return keepsRevisions === true ? undefined : unfinishedRecovery(opened);
+}
+
+function recoveryLacksSpace({ dataDirectory }: Directories, reason: string): Error {
+  return new Error(
+    `not enough disk space to finish the forced recovery in ${dataDirectory}: ${reason}; free some space and ` +
+      "start the member again",
+  );
 }
 
 /** Checks that the open log and database may be used, and writes what a start must add to the log. */
@@ -224,7 +264,8 @@ async function completeOpening(
   if (options.forceNewCluster === true)
     recovered = await forceNewCluster(options, disk, log, recovered, state, clock.wallMs());
   const forcedIndex = recovered.lastIndex > lastIndex ? recovered.lastIndex : 0;
-  if (forcedIndex === 0) await options.beforeContact?.({ identity, members: state.cluster.members() });
+  if (forcedIndex === 0 && dueRecovery(options, opened) === undefined)
+    await options.beforeContact?.({ identity, members: state.cluster.members() });
   recovered = { ...recovered, tail: tailForConsensus(log, recovered, state.appliedIndex) };
   return { log, recovered, database, databasePath, state, indexFile, joining, forcedIndex, ...identity };
 }
@@ -274,6 +315,7 @@ export async function openMemberData(
     {
       ...options,
       report: (message, fields, level) => events.log(level ?? "info", message, fields),
+      fatal: (error) => events.fatal(error),
       logEncoding: { compressor },
       keyRing,
       logObserver: {
@@ -417,9 +459,9 @@ async function forceNewCluster(
   }
   if (rewritten === "removed") throw removedMemberError(self, options);
   if (rewritten.wasAlone) {
-    options.report("--force-new-cluster has no effect because this is the only member; remove the flag", {});
+    options.report("--force-new-cluster found no other members to remove; remove the flag", {});
     if (done) return recovered;
-    // The directory may be an old copy, so lookups by time need the entry even now.
+    // The directory may be an old copy, so it is recovered like any other.
     await log.append(rewritten);
   } else {
     const { identity, lastIndex: index, start } = recovered;

@@ -1,4 +1,5 @@
 /** The options and events of a member. */
+import type { DataKeys } from "../base/crypto/data-keys";
 import type { ManagedRecord } from "../state/managed-record";
 import type { KeyRing } from "../storage/encryption/key-ring";
 import type { LogObserver } from "../storage/wal/types";
@@ -38,6 +39,10 @@ export interface MemberOptions {
    * and is then ignored until the member has started without it.
    */
   readonly forceNewCluster?: boolean;
+  /** A forced recovery keeps the revision and the history, as in etcd. Otherwise see `finish-recovery.ts`. */
+  readonly keepsRevisions?: boolean | undefined;
+  /** Called before a forced recovery compacts the history. Resolves with the name of a snapshot that has it, if any. */
+  readonly storeHistory?: (history: HistoryToStore) => Promise<string | undefined>;
   /** Called before the other members are removed. Rejects to prevent that. */
   readonly beforeForce?: (data: ForcedData) => Promise<void>;
   /** Called before a member that is not being forced contacts its peers. Rejects to prevent the start. */
@@ -190,6 +195,14 @@ export interface MemberCounters {
   readonly logQueuedBytes: number;
   /** Reads that are pinned to a revision, such as large ranges. */
   readonly openReads: number;
+}
+
+/** A database in which all applied entries are committed, and which does not change during the call. */
+export interface HistoryToStore {
+  readonly memberId: bigint;
+  readonly databasePath: string;
+  readonly appliedIndex: number;
+  readonly keys: DataKeys;
 }
 
 /** The data on which --force-new-cluster is about to take effect. */

@@ -14,6 +14,7 @@ import { startDatabaseJobs } from "../storage/jobs/jobs";
 import { beginSnapshot } from "../storage/jobs/pinned-snapshot";
 import { openStateDatabase } from "../storage/sqlite";
 import { builtTxnBytesMax } from "../base/limits";
+import { storeRecoverySnapshot } from "./recovery-snapshot";
 
 /** Callbacks for the cases in which the server ends by itself. */
 export interface ServerEnds {
@@ -54,6 +55,9 @@ export async function startMember(
       initialCluster: options.initialCluster,
       clusterToken: options.initialClusterToken,
       forceNewCluster: options.forceNewCluster,
+      keepsRevisions: options.keepsRevisions,
+      storeHistory: (history) =>
+        storeRecoverySnapshot(options.dataDirectory, history, log, () => ends.progressed?.()),
       retriesAfterAuthChange: options.managed?.isSecure === true,
       strictReconfiguration: options.strictReconfigurationCheck,
       learnersMax: options.learnersMax,

@@ -82,18 +82,24 @@ export function forcedContext(atMs: number): Uint8Array {
   return toBinary(MemberSchema, create(MemberSchema, { name: `forcedAtMs=${Math.floor(atMs)}` }));
 }
 
+/** The time that {@link forcedContext} has encoded. Undefined for any other removal. */
+export function forcedAtMsOf(context: Uint8Array): number | undefined {
+  const time = /^forcedAtMs=(\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
+  return time === undefined ? undefined : Number(time);
+}
+
 /** Adds a forced recovery to `starts`, because it may have lost writes. Undefined for any other removal. */
 export function afterRemoval(
   before: Lineage | undefined,
   context: Uint8Array,
   revision: number,
 ): Lineage | undefined {
-  const time = /^forcedAtMs=(\d+)$/.exec(fromBinary(MemberSchema, context).name)?.[1];
-  if (time === undefined) return undefined;
+  const atMs = forcedAtMsOf(context);
+  if (atMs === undefined) return undefined;
   const earlier = before?.starts?.filter((one) => one.revision !== revision).slice(-ancestorsMax) ?? [];
   return {
     ...(before ?? { ancestors: [], isOnlyForced: true }),
-    starts: [...earlier, { revision, atMs: Number(time) }],
+    starts: [...earlier, { revision, atMs }],
   };
 }
 

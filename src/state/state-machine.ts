@@ -283,6 +283,16 @@ export class StateMachine {
     return this.#finish(index, term, { kind: "refused", name: refusal, revision });
   }
 
+  /**
+   * Continues at a higher revision, and compacts all earlier ones. No entry describes this, so it is only for the sole
+   * member of a cluster, which must then truncate its whole log (`member/finish-recovery.ts`).
+   */
+  skipToRevision(revision: Revision): void {
+    assert(!this.pending && revision > this.revision, "the revision can only be raised between entries");
+    this.#now.store.publishAdopted(revision);
+    this.#now.store.compact(revision);
+  }
+
   #expect(index: LogIndex): void {
     assert(this.#pending === undefined, "an entry is still being applied");
     assert(index === this.appliedIndex + 1, () => `entry ${index} does not follow ${this.appliedIndex}`);

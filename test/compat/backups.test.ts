@@ -123,6 +123,7 @@ describe("three members that are killed and wiped", () => {
             "restore",
             bucket,
             `--to-time=${moment}`,
+            "--bump-revision=0",
             `--data-dir=${dataDir}`,
             `--name=${name}`,
             `--initial-cluster=${members}`,
@@ -204,7 +205,7 @@ describe("three members that are killed and wiped", () => {
     rmSync(segment);
     writeFileSync(segment, sound);
     expect(await snapshot("restore", lost, "--data-dir", dataDir)).toMatchObject({
-      revision: 25,
+      revision: 1_000_000_025,
       keys: 0,
       users: 1,
     });
@@ -331,7 +332,7 @@ keelson backup now
 keelson backup list
 `,
   "restore from a folder": `keelson snapshot list backups
-keelson snapshot restore backups --data-dir newest --bump-revision 1000000000 --mark-compacted
+keelson snapshot restore backups --data-dir newest
 keelson snapshot restore backups --data-dir by-revision --to-revision 3
 keelson snapshot restore backups --data-dir by-time --to-time 2030-01-02T03:04:05Z
 `,

@@ -288,7 +288,7 @@ test("a database file can be restored after a clean stop, but not after a crash"
   const restore = () => Bun.spawnSync([...command, "--data-dir", join(scratchDir("restored"), "data")]);
   await fetch(`${first.url}/api/v1/kv/key`, { method: "PUT", body: "first" });
   await first.stop();
-  expect(Number(JSON.parse(restore().stdout.toString()).revision)).toBe(2);
+  expect(Number(JSON.parse(restore().stdout.toString()).revision)).toBe(1_000_000_002);
 
   const second = await startKeelson({ dataDir });
   await fetch(`${second.url}/api/v1/kv/key`, { method: "PUT", body: "second" });

@@ -37,6 +37,7 @@ async function three(kind: ServerKind, file?: string) {
       `--data-dir=${dataDir}`,
       `--initial-advertise-peer-urls=${peerUrl}`,
       `--initial-cluster=${peers}`,
+      "--bump-revision=0",
     ];
     if (file !== undefined)
       runToEnd([...(kind === "etcd" ? [etcdutl] : keelsonCommand()), "snapshot", "restore", file, ...place]);

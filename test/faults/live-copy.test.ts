@@ -23,7 +23,7 @@ async function copy(from: string, to: string): Promise<void> {
 }
 
 const restore = (from: string, to: string) =>
-  run([...keelsonCommand(), "snapshot", "restore", from, "--data-dir", to]);
+  run([...keelsonCommand(), "snapshot", "restore", from, "--data-dir", to, "--bump-revision=0"]);
 
 async function start(dataDir?: string): Promise<Server> {
   const server = await startKeelson(dataDir === undefined ? {} : { dataDir });

@@ -174,7 +174,7 @@ if (isFullLevel) {
     const [m1, m2, m3] = await newMembers();
     for (const { dataDir } of [m1, m2])
       runToEnd([executable, "snapshot", "restore", file, `--data-dir=${dataDir}`]);
-    keelson("snapshot", "restore", file, `--data-dir=${m3.dataDir}`);
+    keelson("snapshot", "restore", file, `--data-dir=${m3.dataDir}`, "--bump-revision=0");
     // This directory makes the last step fail, which creates the new log.
     const obstacle = join(m1.dataDir, "log", unfinishedName);
     mkdirSync(obstacle);

@@ -217,7 +217,8 @@ describe("keelson snapshot", () => {
     writeFileSync(join(used, "something"), "");
     expect(snapshot("restore", file, "--data-dir", used).err).toContain("not empty");
     expect(readdirSync(used)).toEqual(["something"]);
-    expect(snapshot("restore", file, "--data-dir", join(folder, "x"), "--mark-compacted").code).toBe(2);
+    const compactsOnly = ["--bump-revision=0", "--mark-compacted"];
+    expect(snapshot("restore", file, "--data-dir", join(folder, "x"), ...compactsOnly).code).toBe(2);
     expect(snapshot("restore", file).code).toBe(2);
     expect(snapshot("status", join(folder, "absent")).code).toBe(1);
   });
@@ -252,9 +253,9 @@ describe("keelson snapshot", () => {
     expect(save(join(parent, "x.db"), "--token-file", join(parent, "t"))).toContain("--token-file: ");
   });
 
-  test("a restored member has the keys and a new identity, and watchers resume where they stopped", async () => {
+  test("with --bump-revision=0, a restored member has a new identity, and watchers resume where they stopped", async () => {
     const directory = join(folder, "restored");
-    const ran = snapshot("restore", file, "--data-dir", directory, "-w", "json");
+    const ran = snapshot("restore", file, "--data-dir", directory, "--bump-revision=0", "-w", "json");
     expect([ran.code, ran.err]).toEqual([0, ""]);
     const before = (await store.ask("GET", "/status")).json;
     const restored = await RestHarness.start([], directory);

@@ -8,7 +8,7 @@ import { keepData } from "../../base/text/keep-data";
 import type { Trouble, Waiting } from "../../member/managed/protocol";
 import type { MemberOptions } from "../../member/member";
 import type { LogIdentity } from "../../storage/wal/types";
-import { saysFull } from "../first-state";
+import { saysFull } from "../../storage/disk-full";
 import { lostLogAdvice } from "../other-data";
 import { silenceMs, BelongingCheck, tiesOfData, tiesOfEmpty } from "./belonging";
 import { asSeenByPeers, copyRefusal } from "./copies";

@@ -4,12 +4,15 @@ import { dirname, join } from "node:path";
 import { BackupError } from "../../destination/backup-error";
 import { fromWorkingDirectory, isUrl } from "../../destination/destination";
 import { Catalog } from "../../backup/catalog";
+import { seriesEnds } from "../../backup/chain";
 import { Destinations } from "../../backup/destinations";
 import { hasEncryptedFiles, withIdentities } from "../../backup/encryption";
 import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson, timeText } from "../../backup/json";
 import { lastRecipientsAt } from "../../backup/last-recipients";
+import type { Backup } from "../../backup/manifest";
+import { bumpMin, restoreMarksIn } from "../../backup/revision-bump";
 import { parsePointInTime, parseRevision } from "../../config/backups/point-text";
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
@@ -144,17 +147,34 @@ function echoTime({ flags: { toTime }, line, say }: BackupCall): void {
   say(`restoring to ${formatTime(toTime)}; for the same point again, pass --to-time ${timeText(toTime)}`);
 }
 
-export async function restoreBackup(source: string, member: NewMember, call: BackupCall): Promise<void> {
+/**
+ * The default bump for a restore from `backup`. The destination may have far higher revisions, because a recovery or a
+ * restore has raised them since. The result is rounded, so that it stays the same while the old cluster adds files.
+ */
+async function bumpAbove(catalog: Catalog, { revision }: Backup): Promise<number> {
+  const marks = [...seriesEnds(await catalog.contents()), ...restoreMarksIn(await catalog.store.list(""))];
+  const highest = Math.max(revision, ...marks.map((mark) => mark.revision));
+  return bumpMin * (1 + Math.round((highest - revision) / bumpMin));
+}
+
+export async function restoreBackup(
+  source: string,
+  member: NewMember,
+  choosesBump: boolean,
+  call: BackupCall,
+): Promise<void> {
   const { flags } = call;
   echoTime(call);
   const { plan, store } = await planOf(source, flags);
   if (hasEncryptedFiles(plan)) warnIfUnencrypted(source, member, call.say);
-  const lastRecipients = await lastRecipientsAt(new Catalog(store), plan.backup.series);
+  const catalog = new Catalog(store);
+  const lastRecipients = await lastRecipientsAt(catalog, plan.backup.series);
+  const bumpRevision = choosesBump ? await bumpAbove(catalog, plan.backup) : member.bumpRevision;
   let reached = { backup: "", reachedRevision: 0, warnings: [] as readonly string[] };
   // The warnings of the replay include this one.
   const { warning: _, ...restored } = await withProgress(
     (report) =>
-      makeDataDirectory({ ...member, lastRecipients }, async (path, keys) => {
+      makeDataDirectory({ ...member, bumpRevision, lastRecipients }, async (path, keys) => {
         const local = withIdentities(store, store.identities ?? [], keys);
         const { result, backup, warnings } = await restoreWithFallback(store, plan, (tried) =>
           buildDatabase(local, tried, path, report),

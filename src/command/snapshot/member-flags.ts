@@ -1,4 +1,5 @@
 /** A restore or a migration creates the data directory of a member. These flags describe that member. */
+import { bumpMin } from "../../backup/revision-bump";
 import { BadUsage } from "../../config/bad-usage";
 import { parseEndpoints } from "../../config/endpoint";
 import { boolean, custom, text } from "../../config/flag-types";
@@ -45,9 +46,28 @@ export const restoreFlags = {
   "initial-memory-map-size": flag(textAs("bytes"), "ignored; accepted for compatibility with etcdutl"),
 };
 
+/** Unlike etcdutl and a migration, `keelson snapshot restore` raises the revision and compacts by default. */
+export const raisingFlags = {
+  "bump-revision": flag(
+    memberFlags["bump-revision"].type,
+    `increase the revision by this amount, so that clients never see a revision twice; 0 keeps the revisions and the history (default ${bumpMin})`,
+  ),
+  "mark-compacted": flag(
+    boolean,
+    "mark the new revision as compacted, which cancels earlier watches (default true, unless --bump-revision is 0)",
+  ),
+};
+
+export function withRaise<Flags extends ValuesOf<typeof raisingFlags>>(
+  flags: Flags,
+): Flags & { readonly bumpRevision: number } {
+  const { bumpRevision = bumpMin, markCompacted = bumpRevision > 0 } = flags;
+  return { ...flags, bumpRevision, markCompacted };
+}
+
 export function newMemberOf(dataDirectory: string, flags: MemberFlags): NewMember {
   if (flags.markCompacted === true && flags.bumpRevision === 0)
-    throw new BadUsage("--mark-compacted requires --bump-revision");
+    throw new BadUsage("--mark-compacted requires --bump-revision above 0");
   return {
     dataDirectory,
     walDirectory: flags.walDir || undefined,

@@ -4,10 +4,11 @@
  */
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { handOver, rebase, saysFull } from "../../bootstrap/first-state";
+import { handOver, rebase } from "../../bootstrap/first-state";
 import { foundingTerm } from "../../member/membership/bootstrap";
 import { databaseName, unfinishedName } from "../../member/snapshots/generations";
 import { systemDisk } from "../../storage/disk";
+import { saysFull } from "../../storage/disk-full";
 import { writeEtcdDatabase, writeEtcdLog } from "../../storage/etcd-files/directory-writer";
 import { segmentsIn } from "../../storage/etcd-files/log-records";
 import { lockFileName } from "../../storage/lock";

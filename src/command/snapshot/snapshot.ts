@@ -32,7 +32,7 @@ import {
   seriesFlags,
   verifyBackups,
 } from "./backups";
-import { newMemberOf, restoreFlags, skipHashCheckFlag } from "./member-flags";
+import { newMemberOf, raisingFlags, restoreFlags, skipHashCheckFlag, withRaise } from "./member-flags";
 import { requireEmpty, restore, type Restored, warnIfUnencrypted, warnOfLostRevocations } from "./restore";
 import { etcdQuotaWarning } from "./etcd-quota";
 import { save } from "./save";
@@ -173,6 +173,7 @@ const restoreCommand = command({
       isRequired: true,
     }),
     ...restoreFlags,
+    ...raisingFlags,
     ...pointFlags,
     ...seriesFlags,
     ...identityFlags,
@@ -181,7 +182,7 @@ const restoreCommand = command({
   async run(call) {
     const { flags } = call;
     const [file] = call.arguments;
-    const member = { ...newMemberOf(flags.dataDir, flags), masterKeys: masterKeysOf(flags) };
+    const member = { ...newMemberOf(flags.dataDir, withRaise(flags)), masterKeys: masterKeysOf(flags) };
     const print = (restored: Restored): void => {
       const { warning: _, ...facts } = restored;
       printFacts(flags, facts);
@@ -195,7 +196,8 @@ const restoreCommand = command({
           progressOf(flags),
         ),
       );
-    if (isDestination(file, flags)) return restoreBackup(file, member, call);
+    if (isDestination(file, flags))
+      return restoreBackup(file, member, flags.bumpRevision === undefined, call);
     // Checked first, because decrypting takes time.
     requireEmpty(member);
     const run = (path: string, keys: DataKeys, progress: Progress) => {

@@ -6,6 +6,10 @@ import { Instructions, LastResort, NextStep } from "../components/recovery";
 import { Prose } from "../components/prose";
 import type { Child, Html } from "../html";
 
+/** Under that name a forced recovery keeps the revision, as etcd's does. */
+const underEtcdName =
+  "If the member runs under the name `etcd`, as with kubeadm, restart the API servers and other clients that cache data.";
+
 export function LostQuorum({ view: { verdict, deployment } }: { readonly view: ClusterView }): Html {
   const { safe = [], forced, choice, survivor } = verdict.remedies ?? {};
   return (
@@ -50,7 +54,7 @@ export function ForcedRecovery({
             ? [`Restart only ${survivor ?? "that member"}, with --force-new-cluster.`]
             : settingSteps(deployment, "force-new-cluster-on", survivor ?? "NAME")),
           "Remove the setting once the cluster accepts writes.",
-          "Restart clients that cache data, such as Kubernetes API servers. They may not notice lost writes.",
+          ...(deployment === "static" ? [underEtcdName] : []),
         ]}
       />
       <p class="muted">

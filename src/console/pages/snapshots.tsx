@@ -288,8 +288,6 @@ const snapshot: Page = {
             <p class="muted note">
               For a cluster with several members, see{" "}
               <a href="/ui/help/restore#restore-from-a-snapshot-file">Restore from a snapshot file</a>.
-              Watches that resume from an old revision are canceled only if you pass{" "}
-              <code class="nowrap">--mark-compacted</code>.
             </p>
           </Section>
         </>
@@ -308,7 +306,7 @@ function restoreCommands(request: PageRequest, { name }: SnapshotInfo): { tool: 
     keelson(request, "snapshot download", name, file),
     {
       tool: "keelson",
-      text: `keelson snapshot restore ${file} --data-dir restored --bump-revision 1000000000 --mark-compacted`,
+      text: `keelson snapshot restore ${file} --data-dir restored`,
     },
     { tool: "keelson", text: "keelson --data-dir restored" },
   ];

@@ -529,7 +529,9 @@ export class Previews {
       );
     return this.parts.restores.start(call, (replace) =>
       this.#use(held, async (snapshot) => {
-        const { bytes, digest, dataKeys } = await snapshot.prove();
+        const { bytes, digest, dataKeys } = await snapshot.prove(
+          origin.kind === "file" || origin.kind === "backup",
+        );
         const staged = {
           source,
           snapshotRevision: facts!.revision,

@@ -1,10 +1,9 @@
 /** The snapshots of this member: those in its data directory, and temporary ones. */
 import { GrpcCode, StoreError } from "../../base/errors";
-import { hex16 } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import { SnapshotFolder } from "./snapshot-folder";
-import { pieceBytesMax, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
+import { describeSnapshot, pieceBytesMax, type SnapshotInfo, type SnapshotVerdict } from "./snapshot-info";
 import { TemporarySnapshots } from "./temporary-snapshots";
 
 export class LocalSnapshots {
@@ -20,35 +19,13 @@ export class LocalSnapshots {
   }
 
   take(keep: boolean, before: string | undefined, context: JobContext): Promise<SnapshotInfo> {
-    const takenAtMs = this.wallMs();
-    const describe = (
-      { revision, appliedIndex, bytes }: Pick<SnapshotInfo, "revision" | "appliedIndex" | "bytes">,
-      digest: Uint8Array,
-    ): SnapshotInfo => {
-      const member = hex16(this.member.id);
-      const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
-      return {
-        name: this.#freeName(`${member}-${stamp}-r${revision}`),
-        member,
-        revision,
-        appliedIndex,
-        bytes,
-        sha256: Buffer.from(digest).toString("hex"),
-        takenAtMs,
-      };
-    };
+    const isTaken = (name: string) => this.#folder.has(name) || this.#temporary.info(name) !== undefined;
+    const describe = describeSnapshot(this.member.id, this.wallMs(), isTaken);
     const { snapshots, restore } = this.member.storage;
     const onCancel = (listener: () => void) => context.onCancel(listener);
     const pin = () =>
       before === undefined ? snapshots.pin(onCancel) : restore.pinPreviousState(before, onCancel);
     return (keep ? this.#folder : this.#temporary).take(pin, describe, context);
-  }
-
-  #freeName(wanted: string): string {
-    for (let number = 1; ; number++) {
-      const name = number === 1 ? wanted : `${wanted}-${number}`;
-      if (!this.#folder.has(name) && this.#temporary.info(name) === undefined) return name;
-    }
   }
 
   /** Temporary snapshots are not listed. */

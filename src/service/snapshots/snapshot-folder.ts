@@ -7,10 +7,11 @@ import { existsSync, readdirSync, renameSync } from "node:fs";
 import { mkdir, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { attempt } from "../../base/attempt";
+import type { DataKeys } from "../../base/crypto/data-keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { syncFolder } from "../../destination/folder-files";
 import { snapshotsFolderName } from "../../member/encryption/files";
-import type { MemberWith } from "../../member/member";
+import type { Member } from "../../member/member";
 import { BadSnapshot } from "../../storage/bad-snapshot";
 import { ContentReader } from "../../storage/encryption/content-reader";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
@@ -23,12 +24,21 @@ const digestBytes = 32;
 const hashPieceBytes = 1024 ** 2;
 const noSpaceCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
 
+/** A running member, or what a starting one has instead. */
+interface FolderOwner extends Pick<Member, "stopping" | "randomId" | "yield"> {
+  readonly options: { readonly dataDirectory: string };
+  readonly storage: {
+    readonly encryption: { readonly keys: DataKeys };
+    readonly housekeeping: { readonly checkpointBytes: number };
+  };
+}
+
 export class SnapshotFolder {
   readonly #directory: string;
   /** The total size of the snapshots being written, for the check of free disk space. */
   #writingBytes = 0;
 
-  constructor(private readonly member: MemberWith<"requests" | "storage">) {
+  constructor(private readonly member: FolderOwner) {
     this.#directory = join(member.options.dataDirectory, snapshotsFolderName);
     this.#removeUnfinished();
   }
@@ -61,7 +71,7 @@ export class SnapshotFolder {
   async take(
     pin: () => Promise<PinnedSnapshot>,
     describe: (snapshot: PinnedSnapshot, digest: Uint8Array) => SnapshotInfo,
-    context: JobContext,
+    context: Pick<JobContext, "progress">,
   ): Promise<SnapshotInfo> {
     await mkdir(this.#directory, { recursive: true, mode: 0o700 });
     const scratch = join(this.#directory, `taking-${this.member.randomId()}.tmp`);
@@ -92,7 +102,7 @@ export class SnapshotFolder {
   async #write(
     snapshot: PinnedSnapshot,
     path: string,
-    context: JobContext,
+    context: Pick<JobContext, "progress">,
   ): Promise<{ digest: Uint8Array; fileSha256: string }> {
     this.#writingBytes += snapshot.bytes;
     try {

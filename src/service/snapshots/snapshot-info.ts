@@ -1,7 +1,7 @@
 /** The name and the properties of a snapshot. */
 import { type Static, Type } from "@sinclair/typebox";
 import { GrpcCode, StoreError } from "../../base/errors";
-import type { MemberId } from "../../base/ids";
+import { hex16, type MemberId } from "../../base/ids";
 
 /** The most bytes of a snapshot that one read returns. */
 export const pieceBytesMax = 256 * 1024;
@@ -30,6 +30,23 @@ export const VerdictShape = Type.Object({
   problem: Type.Optional(Type.Union([Type.String(), Type.Undefined()])),
 });
 export type SnapshotVerdict = Readonly<Static<typeof VerdictShape>>;
+
+/** Returns a function that builds the properties of a written snapshot, and chooses a free name for it. */
+export function describeSnapshot(
+  owner: MemberId,
+  takenAtMs: number,
+  isTaken: (name: string) => boolean,
+): (facts: Pick<SnapshotInfo, "revision" | "appliedIndex" | "bytes">, digest: Uint8Array) => SnapshotInfo {
+  const member = hex16(owner);
+  const stamp = new Date(takenAtMs).toISOString().replace(/[-:]|\.\d+/g, "");
+  return ({ revision, appliedIndex, bytes }, digest) => {
+    const wanted = `${member}-${stamp}-r${revision}`;
+    let name = wanted;
+    for (let number = 2; isTaken(name); number++) name = `${wanted}-${number}`;
+    const sha256 = Buffer.from(digest).toString("hex");
+    return { name, member, revision, appliedIndex, bytes, sha256, takenAtMs };
+  };
+}
 
 export function isSnapshotName(name: string): boolean {
   return namePattern.test(name);

@@ -89,8 +89,9 @@ export class OpenedSnapshot {
     return this.#worker.run({ kind: "differences", bounds, keysMax, bytesMax });
   }
 
-  prove(): Promise<ProvenFile> {
-    return this.#worker.run({ kind: "prove" });
+  /** `isForeign`: the snapshot may come from another cluster, whose clients have seen later revisions. */
+  prove(isForeign: boolean): Promise<ProvenFile> {
+    return this.#worker.run({ kind: "prove", isForeign });
   }
 
   close(): void {

@@ -10,6 +10,7 @@ import { outdatedPasswordsWarning, mayHaveOldPasswords } from "../../state/stand
 import { Journal } from "../../state/database/position";
 import { RevisionRows } from "../../state/mvcc/revision-rows";
 import { keysOf, neededKeysOf, withKeys } from "../../state/database/sealer";
+import { raisedRevision } from "../../state/restore/raised-revision";
 import { StateMachine } from "../../state/state-machine";
 import { half, type SnapshotFacts, snapshotToDatabase } from "../snapshot-file";
 import { openStateDatabase } from "../sqlite";
@@ -48,8 +49,11 @@ export type PreviewJob =
       readonly keysMax: number;
       readonly bytesMax: number;
     }
-  /** Verifies that the converted database is intact and can be loaded. Returns its size and SHA-256. */
-  | { readonly kind: "prove" }
+  /**
+   * Verifies that the converted database is intact and can be loaded. Returns its size and SHA-256. With `isForeign`,
+   * first raises its revision.
+   */
+  | { readonly kind: "prove"; readonly isForeign: boolean }
   | { readonly kind: "close" };
 
 export interface ProvenFile {
@@ -69,6 +73,7 @@ let unwanted: Int32Array;
 let snapshot: Database | undefined;
 let comparison: Comparison | undefined;
 let appending: { readonly journal: Journal; readonly rows: RevisionRows } | undefined;
+let isRaised = false;
 const step = () => endIfUnwanted(unwanted);
 
 function open(job: PreviewJob & { kind: "open" }, tell: ReportProgress): SnapshotFacts {
@@ -146,6 +151,34 @@ function schemaOf(database: Database): string {
 }
 
 /**
+ * A restore continues above the revision of the staged file, so members of every release follow this raise. It happens
+ * only once, because the staged file of an earlier restore may be a link to this database.
+ */
+function raiseRevision(database: Database): void {
+  if (isRaised) return;
+  const [[writtenAtMs]] = database.query("SELECT max(time_ms) FROM time_marks").values() as [[number | null]];
+  // The comparison keeps a read transaction open.
+  const wasReading = database.inTransaction;
+  if (wasReading) database.run("END");
+  database.run("PRAGMA query_only = OFF");
+  try {
+    const journal = new Journal(database);
+    journal.write(0);
+    journal.position.revision = raisedRevision(
+      journal.position.revision,
+      writtenAtMs ?? undefined,
+      Date.now(),
+    );
+    journal.commit();
+    isRaised = true;
+  } finally {
+    if (database.inTransaction) database.run("ROLLBACK");
+    database.run("PRAGMA query_only = ON");
+    if (wasReading) database.run("BEGIN");
+  }
+}
+
+/**
  * Checks that members can restore this database. Once the restore entry is committed, it is too late to
  * refuse.
  */
@@ -194,6 +227,7 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
     case "differences":
       return comparison!.differences(job.bounds, job.keysMax, job.bytesMax);
     case "prove": {
+      if (job.isForeign) raiseRevision(snapshot!);
       const file = prove(snapshot!.filename);
       // `prove` built a whole key index. Free that memory before the restore builds its own index in the main thread.
       Bun.gc(true);

@@ -25,7 +25,10 @@ export async function continueFrom(
   oldest: number,
   newest = timeline.revision,
 ): Promise<void> {
-  const found = (await world.openReplacedEpoch()).kvs.map(versionOf);
+  const start = await world.openReplacedEpoch();
+  const found = start.kvs.map(versionOf);
+  const reused = `revision ${start.revision} is used again; the lost history ended at ${timeline.revision}`;
+  world.journal.check("state after a recovery", start.revision > timeline.revision ? [] : [reused]);
   const lastWrite = Math.max(oldest, ...found.map(({ mod }) => mod));
   // The revisions after the last write can only be deletes.
   const candidates = Array.from({ length: Math.max(1, newest - lastWrite + 1) }, (_, index) =>

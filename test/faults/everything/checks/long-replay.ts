@@ -86,7 +86,7 @@ export class LongReplay {
   async #restore(folder: string): Promise<Map<string, string>> {
     const { operator, secrets } = this.world;
     const source = join(this.#work, folder);
-    const flags = [`--data-dir=${source}-data`, `--identity=${secrets.identitiesFile}`];
+    const flags = [`--data-dir=${source}-data`, "--bump-revision=0", `--identity=${secrets.identitiesFile}`];
     let result = await operator.keelson("snapshot", "restore", source, ...flags);
     if (result.code === 0) result = await operator.keelson("sql", `${source}-data`, "-w", "json", query);
     if (result.code !== 0) throw new Error(`cannot restore ${source}: ${result.stderr.trim()}`);

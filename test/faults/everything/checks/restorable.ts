@@ -94,6 +94,7 @@ export class Restorable {
       copy,
       `--series=${series}`,
       `--data-dir=${dataDir}`,
+      "--bump-revision=0",
       ...identity,
     );
     if (result.code === 0) result = await this.operator.keelson("sql", dataDir, "-w", "json", query);
@@ -111,7 +112,7 @@ export class Restorable {
     rmSync(work, { recursive: true });
   }
 
-  /** Compares the restored keys with the history. A forced recovery uses revisions again, so any epoch may match. */
+  /** Compares the restored keys with the history. A revision can be in several epochs, so any of them may match. */
   compare(): void {
     const timelines = this.epochs.map((epoch) => epoch.timeline());
     for (const { destination, revision, keys } of this.#restored) {
