@@ -184,14 +184,16 @@ async function openDataDirectory(
     const forced = dueRecovery(options, data);
     isInUse = forced === undefined;
     if (forced === undefined) return data;
-    if (isReopening && data.state.appliedIndex === forced.index)
-      throw recoveryLacksSpace(options, `old segments in ${logDirectory} could not be deleted`);
     // A crash may have come before the marker, and this start may lack the flag.
     if (!isForced && !isReopening) await noteForced(options.dataDirectory, forced.index, disk);
     const unapplied = entriesBetween(data.log, data.state.appliedIndex + 1, forced.index);
     await finishRecovery({ ...data, unapplied }, forced, options, ports).catch((error: unknown) => {
-      const isFull = saysFull(error) || error instanceof DatabaseFullError;
-      throw isFull ? recoveryLacksSpace(options, messageOf(error)) : error;
+      if (!saysFull(error) && !(error instanceof DatabaseFullError)) throw error;
+      throw new Error(
+        `not enough disk space to finish the forced recovery in ${options.dataDirectory}; free some space and ` +
+          "start the member again",
+        { cause: error },
+      );
     });
   } finally {
     // A managed process outlives a failed start.
@@ -209,13 +211,6 @@ function dueRecovery(
   opened: Pick<OpenedData, "log" | "recovered">,
 ): ForcedEntry | undefined {
   return keepsRevisions === true ? undefined : unfinishedRecovery(opened);
-}
-
-function recoveryLacksSpace({ dataDirectory }: Directories, reason: string): Error {
-  return new Error(
-    `not enough disk space to finish the forced recovery in ${dataDirectory}: ${reason}; free some space and ` +
-      "start the member again",
-  );
 }
 
 /** Checks that the open log and database may be used, and writes what a start must add to the log. */

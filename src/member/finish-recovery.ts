@@ -7,6 +7,7 @@
  * of a forced recovery, each start continues here.
  */
 import { dirname } from "node:path";
+import { emptyBytes } from "../base/bytes";
 import { sliceBudgetMs } from "../base/limits";
 import { decodeConfigurationChange } from "../consensus/configuration-change";
 import type { Entry } from "../consensus/types";
@@ -69,20 +70,27 @@ export async function finishRecovery(
   options: RecoveryOptions,
   ports: Ports,
 ): Promise<void> {
-  const { log, state } = data;
-  if (state.appliedIndex < last.index) {
+  const { log, state, recovered } = data;
+  // A snapshot record replaces the log only if its term differs from that of the entry at its index. Unlike the
+  // deletion of all segments, that needs no space for a new one.
+  const { index } = last;
+  const term = last.term + 1;
+  if (state.appliedIndex < index) {
     const restore = await applyEntries(data.unapplied, state, ports);
     state.flush();
     if (restore !== undefined) return applyRestore(restore, data, options, ports);
     // A standby and the target of a migration have their source's revisions, and get the missing ones from there.
     if (state.standby.active === undefined && !state.migration.isRunning) await raise(data, last, options);
     // One commit has both the raise and this entry, so a crash can neither skip nor repeat the raise.
-    state.applyConfiguration(last.index, last.term, decodeConfigurationChange(last.data));
+    state.applyConfiguration(index, term, decodeConfigurationChange(last.data));
     state.flush();
   }
   await withJobs(data, options, ports, (jobs) => jobs.completeCheckpoint());
-  await log.roll();
-  await log.cut(last.index);
+  await log.append({
+    entries: [],
+    hardState: { ...recovered.hardState, term },
+    snapshot: { index, term, configuration: state.cluster.configuration(), digest: emptyBytes },
+  });
 }
 
 async function raise(

@@ -1,10 +1,11 @@
 /** Stores the history of a member as a snapshot, before a forced recovery compacts it. */
-import { GrpcCode, StoreError } from "../base/errors";
+import { GrpcCode, messageOf, StoreError } from "../base/errors";
 import type { Logger } from "../base/log";
 import { systemClock, systemRng } from "../base/system";
 import type { HistoryToStore } from "../member/options";
 import { SnapshotFolder } from "../service/snapshots/snapshot-folder";
 import { describeSnapshot } from "../service/snapshots/snapshot-info";
+import { saysFull } from "../storage/disk-full";
 import { beginSnapshot } from "../storage/jobs/pinned-snapshot";
 
 /** Returns the snapshot's name, or undefined if the disk has no space for it. */
@@ -32,9 +33,10 @@ export async function storeRecoverySnapshot(
     );
     return name;
   } catch (error) {
-    if (!(error instanceof StoreError) || error.code !== GrpcCode.resourceExhausted) throw error;
+    const isRefused = error instanceof StoreError && error.code === GrpcCode.resourceExhausted;
+    if (!isRefused && !saysFull(error)) throw error;
     // The snapshot only preserves the history. That is no reason to leave the cluster down.
-    log.warn("the forced recovery continues without a snapshot of the history", { error: error.message });
+    log.warn("the forced recovery continues without a snapshot of the history", { error: messageOf(error) });
     return undefined;
   }
 }

@@ -3,6 +3,7 @@ import { afterEach, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { SmallDisk } from "../faults/disks";
 import { untilMembersAgree } from "../tools/agreement";
 import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
@@ -146,6 +147,32 @@ test("the history that a forced recovery stores of encrypted data is encrypted",
   expect(await get(member)).toBe("a secret value");
 });
 
+test("on a full disk, a forced recovery raises the revision without storing the history", async () => {
+  const disk = SmallDisk.mount(join(scratchDir("full"), "disk"), 200);
+  try {
+    cluster = new Cluster({ size: 1, kind: "keelson" });
+    const member = await cluster.newMember();
+    const begin = [`--data-dir=${join(disk.path, "data")}`];
+    await member.start({ begin });
+    const seen = await put(member, "kept");
+    await member.kill();
+    disk.fill(0);
+    const server = await member.launch({ begin, flags: ["--force-new-cluster"] });
+    await server.ready(30_000, "serving");
+    expect(server.log()).toContain("continues without a snapshot of the history");
+    disk.free();
+    await server.ready(30_000);
+    expect([await get(member), await resume(member, seen), storedNames(member)]).toEqual([
+      "kept",
+      "compacted",
+      [],
+    ]);
+  } finally {
+    await cluster.kill();
+    disk.unmount();
+  }
+});
+
 test("under the name etcd, a forced recovery keeps the revision and the history", async () => {
   const { member, seen } = await loseWrite(() => {});
   await member.kill();
@@ -178,8 +205,8 @@ test("backups continue after a forced recovery, and every later restore starts a
   mkdirSync(folder);
   const schedule = ["--backup-schedule=1h", `--backup-to=${folder}`, "--backup-log-interval=1s"];
   const { member } = await loseWrite((one) => ask(one, "backup", "now"), schedule);
-  const [before] = readdirSync(folder).filter((name) => name.endsWith(".db"));
-  // The second raise takes the revision beyond the default of a restore from the first backup.
+  const before = readdirSync(folder).find((name) => name.endsWith(".db"));
+  // Three raises take the revision beyond the default of a restore from the first backup.
   for (const begin of [["--force-new-cluster"], [], ["--force-new-cluster"], [], ["--force-new-cluster"]]) {
     await member.kill();
     await member.start({ begin });

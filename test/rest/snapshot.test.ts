@@ -354,7 +354,7 @@ describe("keelson snapshot", () => {
       await untilFormed(members);
       const [first, second, third] = members as [RestHarness, RestHarness, RestHarness];
       const put = await first.ask("PUT", "/kv/together", { body: "1" });
-      expect(at(put.json, "revision")).toBe(String(revision + 1));
+      expect(at(put.json, "revision")).toBe(String(revision + 1_000_000_001));
       expect((await second.ask("GET", "/kv/together")).text).toBe("1");
       expect((await third.ask("GET", "/kv/key/9")).text).toBe("value 9");
       expect(((await third.ask("GET", "/members")).json as { members: unknown[] }).members).toHaveLength(3);

@@ -11,7 +11,7 @@ import type { DataKeys } from "../../base/crypto/data-keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { syncFolder } from "../../destination/folder-files";
 import { snapshotsFolderName } from "../../member/encryption/files";
-import type { Member } from "../../member/member";
+import type { MemberWith } from "../../member/member";
 import { BadSnapshot } from "../../storage/bad-snapshot";
 import { ContentReader } from "../../storage/encryption/content-reader";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
@@ -25,7 +25,7 @@ const hashPieceBytes = 1024 ** 2;
 const noSpaceCodes: ReadonlySet<string> = new Set(["ENOSPC", "EDQUOT"]);
 
 /** A running member, or what a starting one has instead. */
-interface FolderOwner extends Pick<Member, "stopping" | "randomId" | "yield"> {
+interface FolderOwner extends Pick<MemberWith<"requests">, "stopping" | "randomId" | "yield"> {
   readonly options: { readonly dataDirectory: string };
   readonly storage: {
     readonly encryption: { readonly keys: DataKeys };
