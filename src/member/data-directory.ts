@@ -454,7 +454,10 @@ async function forceNewCluster(
   }
   if (rewritten === "removed") throw removedMemberError(self, options);
   if (rewritten.wasAlone) {
-    options.report("--force-new-cluster found no other members to remove; remove the flag", {});
+    const outcome = done
+      ? "has no effect because this is the only member"
+      : "found no other members to remove";
+    options.report(`--force-new-cluster ${outcome}; remove the flag`, {});
     if (done) return recovered;
     // The directory may be an old copy, so it is recovered like any other.
     await log.append(rewritten);

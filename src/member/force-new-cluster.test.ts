@@ -133,6 +133,7 @@ for (const seed of [1, 2, 3, 4, 5, 6]) {
     }
     expect([...found].sort().map((message) => message.split(";")[0])).toEqual([
       "--force-new-cluster found no other members to remove",
+      "--force-new-cluster has no effect because this is the only member",
       "--force-new-cluster removed all other members",
     ]);
   });
