@@ -237,7 +237,8 @@ test("a restore of keys stops before it exceeds the database quota", async () =>
 
 /** A store with 14,000 tiny keys under t/, which are saved in a snapshot if `areSaved`, and a quota that is almost used up. */
 async function storeWithTinyKeys(areSaved: boolean) {
-  const small = await startKeelson({ flags: ["--unsafe-no-fsync", "--quota-backend-bytes=4000000"] });
+  const flagsWith = (quotaBytes: number) => ["--unsafe-no-fsync", `--quota-backend-bytes=${quotaBytes}`];
+  let small = await startKeelson({ flags: flagsWith(4_000_000) });
   const client = new RestoreClient(small.url);
   await client.put({ first: "1" });
   if (!areSaved) await client.run("/snapshots");
@@ -251,10 +252,13 @@ async function storeWithTinyKeys(areSaved: boolean) {
   }
   const fill = () => client.send("PUT", "/kv/filler", new Blob([randomBytes(50_000)]));
   while (Number((await client.ok("GET", "/status"))["databaseBytesInUse"]) < 3_700_000) await fill();
-  const preview = await client.open();
   return {
     client,
-    restore: () => client.run(`${preview}/copy`, { prefix: "t/", deleteAdded: true }),
+    restore: async () => client.run(`${await client.open()}/copy`, { prefix: "t/", deleteAdded: true }),
+    async increaseQuota() {
+      await small.stop();
+      small = await startKeelson({ dataDir: small.dataDir, port: small.port, flags: flagsWith(16_000_000) });
+    },
     [Symbol.asyncDispose]: async () => void (await small.stop()),
   };
 }
@@ -265,7 +269,11 @@ test("the overhead of tiny keys counts against the database quota", async () => 
   await store.client.put({ unrelated: "1" });
 });
 
-test("a restore can delete keys from a nearly full store", async () => {
+test("a restore that only deletes stops before the database quota, and completes with a larger one", async () => {
   await using store = await storeWithTinyKeys(false);
-  expect(await store.restore()).toMatchObject({ deleted: 14_000 });
+  expect(await failureOf(store.restore())).toContain("increase --quota-backend-bytes first");
+  await store.client.put({ unrelated: "1" });
+  await store.increaseQuota();
+  await store.restore();
+  expect(await store.client.values("t/")).toEqual({});
 });

@@ -60,9 +60,7 @@ export function checkingSpace(
     const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
-      // Delete-only transactions are exempt, so that users can still free space.
-      const hasPut = txn.success.some(({ request }) => request.case === "requestPut");
-      if (needsCheck(bytes) && hasPut) requireSpace(inFlightBytes, await space());
+      if (needsCheck(bytes)) requireSpace(inFlightBytes, await space());
       return await commit(txn);
     } finally {
       inFlightBytes -= bytes;
