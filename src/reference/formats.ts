@@ -79,7 +79,8 @@ export function formatsPage(): string[] {
     "Each line of the [audit log](access.md#audit-log) is a JSON object with these fields.",
     table(["Field", "Type", "Required", "Description"], fieldRows(auditEntryShape())),
     "## SQL views",
-    "[`keelson sql`](commands.md#keelson-sql) provides these views.",
+    "[`keelson sql`](commands.md#keelson-sql) provides these views. For a data directory, it first replays the Raft log on a copy. " +
+      "The views then include the latest writes, even those that were not yet acknowledged.",
     table(["View", "Columns"], viewRows()),
   ];
 }

@@ -233,7 +233,7 @@ test("sql reads a snapshot and a running member's directory, and only reads", as
     SELECT * FROM leases; SELECT name FROM members ORDER BY 1 DESC LIMIT 1; SELECT revision, keys FROM store;
     SELECT prefix(key, 1), count(*) FROM keys WHERE time > datetime('now', '-1 hour') GROUP BY 1; SELECT max(key) FROM keys`;
   const live = await keelson("sql", cluster.members[0]!.dataDir, several);
-  expect(live.error).toStartWith("As of revision 14.");
+  expect(live.error).toBe("");
   expect(live.out).toBe(
     "9\t;\nput\tdelete\n00000000000000ff\t3600\t1\nm3\n14\t3\n\t1\napp/\t2\nodd/\\x1b[2J\\x07\\xff\n",
   );

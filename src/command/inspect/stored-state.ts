@@ -77,7 +77,7 @@ export function copyDatabase(path: string, to: string): void {
  * of the store stays behind. SIGINT, SIGTERM and SIGHUP are deferred until the file is unlinked.
  */
 export async function openTemporary(
-  fill: (path: string) => void,
+  fill: (path: string) => void | Promise<void>,
   keys: DataKeys = noKeys,
 ): Promise<Database> {
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
@@ -87,7 +87,7 @@ export async function openTemporary(
   for (const signal of signals) process.on(signal, defer);
   try {
     const path = join(folder, "state.db");
-    fill(path);
+    await fill(path);
     // Apple's SQLite fails all reads of a file that has been unlinked.
     if (process.platform === "darwin") {
       using file = openStateDatabase(path);

@@ -27,6 +27,7 @@ import {
 import { withKeys } from "../../../state/database/sealer";
 import { StateMachine } from "../../../state/state-machine";
 import { systemDisk } from "../../../storage/disk";
+import type { KeyRing } from "../../../storage/encryption/key-ring";
 import { isLocked } from "../../../storage/lock";
 import { newestStateFormat, stateFormat } from "../../../storage/sqlite";
 import { checkReach, logExists } from "../../../storage/wal/open-log";
@@ -36,7 +37,7 @@ import { BadUsage } from "../../../config/bad-usage";
 import { hasOnlySecret } from "../../../config/client-endpoints";
 import { parseCommandLine } from "../../../config/parse";
 import { complain, isTerminal } from "../../framework/output";
-import { keysToRead } from "../../key-flags";
+import { openReplayed, ringToRead } from "../replayed-state";
 import { counted, span } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import { problemsOr } from "../../../service/status/conditions/list";
@@ -101,7 +102,7 @@ async function openState(
 
 const isManaged = (directory: string): boolean => existsSync(join(directory, volumeFileName));
 
-async function readData(directory: string, logDirectory: string, keys: DataKeys) {
+async function readData(directory: string, logDirectory: string, ring: KeyRing) {
   const fix = isManaged(directory) ? repairFix : replaceFix;
   const paths = databasesIn(directory);
   const findings: Condition[] = [];
@@ -122,7 +123,19 @@ async function readData(directory: string, logDirectory: string, keys: DataKeys)
     findings.push(damage("log", error, fix));
   }
   try {
-    state = await openState(paths, scan, keys);
+    state = await openState(paths, scan, ring.keys);
+    const { appliedIndex, featureLevel } = state;
+    const problems: string[] = [];
+    if (scan !== undefined && scan.index.lastIndex > appliedIndex && featureLevel <= newestLevel) {
+      try {
+        state = StateMachine.open(
+          await openReplayed(directory, logDirectory, ring, (text) => problems.push(text)),
+        );
+      } catch (error) {
+        // The other checks are still useful, for example if the disk is full.
+        problems.push(withoutAdvice(error));
+      }
+    }
     findings.push(
       verified(
         "database",
@@ -130,10 +143,12 @@ async function readData(directory: string, logDirectory: string, keys: DataKeys)
       ),
     );
     if (scan !== undefined) {
-      checkReach(scan, state.appliedIndex);
-      const { lastIndex } = scan.index;
+      checkReach(scan, appliedIndex);
+      const intact = `Intact up to index ${scan.index.lastIndex}; the database is at index ${appliedIndex}`;
       findings.push(
-        verified("log", `Intact up to index ${lastIndex}; the database is at index ${state.appliedIndex}.`),
+        problems.length === 0
+          ? verified("log", `${intact}.`)
+          : notChecked("log", `${intact}. The later entries were not all replayed (${problems[0]}).`),
       );
     }
   } catch (error) {
@@ -269,11 +284,11 @@ export async function examineDirectory(
   const { dataDirectory, walDirectory, listenClientEndpoints, listenPeerEndpoints } = options;
   checkStopped(dataDirectory);
   if (isTerminal(2)) complain(`Reading ${dataDirectory} …`);
-  const keys = await keysToRead(dataDirectory, options.encryption);
+  const ring = await ringToRead(dataDirectory, options.encryption);
   const { findings, state, self } = await readData(
     dataDirectory,
     walDirectory ?? join(dataDirectory, "log"),
-    keys,
+    ring,
   );
   const own = state?.cluster.members().find(({ ID }) => ID === self);
   const urls = hasSettings

@@ -1,9 +1,12 @@
 /** The command `keelson sql`: read-only SQL over a snapshot or a data directory. */
 import type { Database } from "bun:sqlite";
-import { statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
+import type { MasterKeySources } from "../../../base/crypto/master-key-source";
 import { messageOf } from "../../../base/errors";
 import { readSavedText } from "../../../base/files/saved-text";
+import { isLocked } from "../../../storage/lock";
 import { half, type Progress, type ReadOptions, snapshotToDatabase } from "../../../storage/snapshot-file";
 import { BadUsage } from "../../../config/bad-usage";
 import { boolean } from "../../../config/flag-types";
@@ -12,8 +15,9 @@ import { flag } from "../../framework/flag";
 import { exitCodes, formFlag, formOf, inspectConventions } from "../conventions";
 import { withProgress } from "../../framework/progress";
 import { complain, outputStream, printPainted } from "../../framework/output";
-import { keyFlags } from "../../key-flags";
+import { keyFlags, masterKeysOf } from "../../key-flags";
 import { identityFlags, withDecrypted } from "../../snapshot/age-files";
+import { findLogFolder, openReplayed, ringToRead } from "../replayed-state";
 import { safe } from "../screen";
 import { copyDatabase, databasesIn, openTemporary, walHeaderOf } from "../stored-state";
 import { resultText, type Value } from "./output";
@@ -31,16 +35,39 @@ writer and client are the user and IP address of the write, or NULL if unknown.
 prefix(key, 2) returns the first two levels of a key. The SQL dialect is SQLite.`;
 const pieceCharacters = 64 * 1024;
 
-async function openSource(path: string, options: ReadOptions, progress: Progress) {
-  const stats = statSync(path, { throwIfNoEntry: false });
-  if (stats === undefined) throw new Error(`${path}: no such file or directory`);
-  const stored = stats.isDirectory() ? databasesIn(path).at(-1) : undefined;
-  const database = await openTemporary((to) => {
-    if (stored === undefined) snapshotToDatabase(path, to, half(progress, 0), options);
-    else copyDatabase(stored, to);
-  }, options.keys);
-  const revision = addViews(database, half(progress, 1));
-  return { database, revision, mayLag: stored !== undefined && walHeaderOf(stored) !== undefined };
+async function openSnapshot(path: string, options: ReadOptions, progress: Progress): Promise<Database> {
+  if (!existsSync(path)) throw new Error(`${path}: no such file or directory`);
+  const fill = (to: string): void => void snapshotToDatabase(path, to, half(progress, 0), options);
+  const database = await openTemporary(fill, options.keys);
+  addViews(database, half(progress, 1));
+  return database;
+}
+
+async function openDirectory(
+  path: string,
+  masterKeys: MasterKeySources,
+  progress: Progress,
+  say: (text: string) => void,
+): Promise<Database> {
+  const stored = databasesIn(path).at(-1)!;
+  const ring = await ringToRead(path, masterKeys);
+  const log = findLogFolder(path);
+  // A member that has stopped in order has stored all that it has applied, and has left no SQLite WAL.
+  const mayLag = log === undefined && walHeaderOf(stored) !== undefined;
+  if (mayLag && !isLocked(path))
+    throw new Error(
+      `the member of ${path} has crashed, and its latest writes are in its Raft log, which was not found; ` +
+        `link or copy its --wal-dir to ${join(path, "log")}. To query without those writes, create that as an empty directory`,
+    );
+  const database = await (log === undefined
+    ? openTemporary((to) => copyDatabase(stored, to), ring.keys)
+    : openReplayed(path, log, ring, say));
+  const revision = addViews(database, progress);
+  if (mayLag)
+    say(
+      `As of revision ${revision}. The running member's Raft log is in its --wal-dir, and may contain later writes.`,
+    );
+  return database;
 }
 
 /** Runs one statement and prints its rows. Returns false if the output pipe was closed. */
@@ -109,6 +136,7 @@ export const sqlCommand = command({
   offers: ["file"],
   details:
     "Queries run on a copy of the Keelson or etcd data in TMPDIR; the original is never modified. " +
+    "For a data directory, the Raft log is replayed on the copy. " +
     "Without a query argument, queries are read from standard input or an interactive prompt.",
   notes: viewHelp,
   examples: [
@@ -134,15 +162,16 @@ export const sqlCommand = command({
     if (text !== undefined && statements.length === 0)
       throw new BadUsage('the query is empty; try "SELECT key FROM keys"');
     const { skipHashCheck } = flags;
-    const { database, revision, mayLag } = await withProgress((progress) =>
-      withDecrypted(path, flags, progress, (source, keys, rest) =>
-        openSource(source, { skipHashCheck, keys, ignoreCorruptAlarm: true }, rest),
-      ),
+    const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+    const notes: string[] = [];
+    const database = await withProgress((progress) =>
+      isDirectory
+        ? openDirectory(path, masterKeysOf(flags), progress, (note) => notes.push(note))
+        : withDecrypted(path, flags, progress, (source, keys, rest) =>
+            openSnapshot(source, { skipHashCheck, keys, ignoreCorruptAlarm: true }, rest),
+          ),
     );
-    if (mayLag)
-      complain(
-        `As of revision ${revision}. The member is running or has crashed, so its Raft log may contain later writes.`,
-      );
+    for (const note of notes) complain(safe(note));
     if (text === undefined) {
       complain(`${viewHelp}\nEnd each query with ";". Press Ctrl+D to quit.`);
       await converse(database, form);
