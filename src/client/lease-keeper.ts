@@ -24,7 +24,7 @@ export async function* keepLease(
   client: GrpcClient,
   id: bigint,
   ttlMs: number,
-): AsyncGenerator<LeaseKeepAliveResponse> {
+): AsyncGenerator<{ readonly response: LeaseKeepAliveResponse; readonly askedAtMs: number }> {
   let thirdMs = ttlMs / 3;
   let endMs = performance.now() + ttlMs;
   for (;;) {
@@ -37,7 +37,7 @@ export async function* keepLease(
       if (response.TTL <= 0n) return;
       thirdMs = (Number(response.TTL) * 1000) / 3;
       endMs = askedAtMs + 3 * thirdMs;
-      yield response;
+      yield { response, askedAtMs };
       await Bun.sleep(Math.min(thirdMs, pauseLongestMs));
     } catch (error) {
       if (

@@ -16,10 +16,12 @@ const signalWords: Readonly<Record<string, string>> = {
 
 /**
  * Runs a command without stdin, as etcdctl does. If the exit code is not 0, throws a {@link Failure} with that code.
+ * `onStart` gets the process ID.
  */
 export async function runChild(
   command: readonly string[],
   variables: Readonly<Record<string, string>>,
+  onStart?: (pid: number) => void,
 ): Promise<void> {
   const [program = ""] = command;
   if (!program.includes("/") && Bun.which(program) === null)
@@ -28,6 +30,7 @@ export async function runChild(
     env: { ...process.env, ...variables },
     stdio: ["ignore", "inherit", "inherit"],
   });
+  onStart?.(child.pid);
   const exitCode = await child.exited;
   if (child.signalCode !== null)
     throw new Failure(255, `signal: ${signalWords[child.signalCode] ?? child.signalCode}`);

@@ -105,7 +105,7 @@ export async function keepAlive(session: Session): Promise<void> {
     return showLease(session, response);
   }
   try {
-    for await (const response of keepLease(client, id, session.line.durationMs("command-timeout")))
+    for await (const { response } of keepLease(client, id, session.line.durationMs("command-timeout")))
       showLease(session, response);
   } catch (error) {
     // etcdctl prints "lease expired" in this case. We report a connection error, because the lease may still be alive.

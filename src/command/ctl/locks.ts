@@ -2,15 +2,17 @@
  * The commands `lock` and `elect`. Each contender writes the key NAME/LEASE, and the oldest key wins. This is etcd's
  * protocol, so these commands can share a lock with etcdctl and with clients of the lock service.
  */
+import { once } from "node:events";
 import type { GrpcClient } from "../../client/grpc-client";
-import { keepLease } from "../../client/lease-keeper";
 import { cancelReasonOf, eventType, Watcher, type WatchWish } from "../../client/watcher";
 import type { RangeResponse } from "../../proto/gen/etcd/rpc_pb";
 import { bytesOf } from "../framework/byte-text";
 import { catchInterrupts, runChild } from "./child";
 import { badArguments, errorText } from "./failure";
 import { prefixRange, rangeView } from "./keys";
-import { type Session, warn } from "./session";
+import { Holding } from "./lock-holding";
+import { stopProcessTree } from "./process-tree";
+import type { Session } from "./session";
 
 const ttlDefaultSeconds = 60n;
 /** Range options that select the key with the lowest create revision. `youngest` selects the highest. */
@@ -49,18 +51,25 @@ async function waitForElders(
   }
 }
 
-/** Keeps the lease alive in the background. The returned signal aborts when the lease expires or renewing fails. */
-function keepUntilLost(client: GrpcClient, lease: bigint, ttlSeconds: bigint, whenLost: string): AbortSignal {
-  const lost = new AbortController();
-  const keep = async () => {
-    const renewals = keepLease(client, lease, Number(ttlSeconds) * 1000);
-    while (!(await renewals.next()).done);
-  };
-  keep().then(
-    () => lost.abort(new Error(whenLost)),
-    (error: unknown) => lost.abort(new Error(`${whenLost}: ${errorText(error)}`)),
-  );
-  return lost.signal;
+/** Runs the holder's command, and stops it if the lock is lost. */
+async function runWhileHeld(
+  holding: Holding,
+  command: readonly string[],
+  variables: { readonly ETCD_LOCK_KEY: string; readonly ETCD_LOCK_REV: string },
+): Promise<void> {
+  const { lost } = holding;
+  let pid = 0;
+  const exited = runChild(command, variables, (started) => (pid = started));
+  // Like SIGINT and SIGTERM, these must not end this process before the command, which would then run without the lock.
+  for (const name of ["SIGHUP", "SIGQUIT"]) process.on(name, () => {});
+  await Promise.race([exited, once(lost, "abort")]);
+  if (!lost.aborted) return;
+  const left = await stopProcessTree(pid, `ETCD_LOCK_KEY=${variables.ETCD_LOCK_KEY}`, holding.graceMs);
+  const outcome =
+    left.length === 0
+      ? "the command was stopped"
+      : `the command is still running without the lock: no permission to stop process ${left.join(", ")}`;
+  throw new Error(`${errorText(lost.reason)}; ${outcome}`);
 }
 
 async function contend(
@@ -68,10 +77,13 @@ async function contend(
   { name, value, ttlSeconds, command, whenLost }: Contender,
 ): Promise<void> {
   const client = await session.lastingClient();
+  const askedAtMs = performance.now();
   const { ID: lease, TTL } = await client.call("leaseGrant", {
     TTL: ttlSeconds > 0n ? ttlSeconds : ttlDefaultSeconds,
   });
-  const lost = keepUntilLost(client, lease, TTL, whenLost);
+  const holding = new Holding(client, whenLost);
+  void holding.keepAlive(lease, TTL, askedAtMs);
+  const { lost } = holding;
   const signal = AbortSignal.any([lost, catchInterrupts()]);
   const ended = new Promise((resolve) => signal.addEventListener("abort", resolve));
   const keyText = `${name}/${lease.toString(16)}`;
@@ -82,14 +94,13 @@ async function contend(
     await waitForElders(client, name, header!.revision, signal);
     const own = await client.call("range", { key }, { signal });
     if (own.kvs.length === 0) throw new Error(whenLost);
+    void holding.watchKey(key, own.kvs[0]!.createRevision);
     if (command.length > 0) {
-      // As in etcdctl, the child command keeps running after a signal or the loss of the lease.
-      lost.addEventListener("abort", () =>
-        warn(
-          `${errorText(lost.reason)}; the command is still running, but another client may acquire ${name}`,
-        ),
-      );
-      await runChild(command, { ETCD_LOCK_KEY: keyText, ETCD_LOCK_REV: String(own.header!.revision) });
+      lost.throwIfAborted();
+      await runWhileHeld(holding, command, {
+        ETCD_LOCK_KEY: keyText,
+        ETCD_LOCK_REV: String(own.header!.revision),
+      });
     } else {
       session.show(rangeView(session, own));
       await ended;

@@ -278,7 +278,9 @@ export const ctlTree: Command = {
     lock: {
       summary: "hold a lock until interrupted, or while a command runs",
       usage: "<name> [-- command...]",
-      details: "The command runs with ETCD_LOCK_KEY and ETCD_LOCK_REV set, and its exit code is returned.",
+      details:
+        "The command runs with ETCD_LOCK_KEY and ETCD_LOCK_REV set, and its exit code is returned. " +
+        "If the lock is lost or cannot be renewed, the command is stopped, and the exit code is 1.",
       examples: ["% deploy -- ./deploy.sh --all", "% --list"],
       flags: {
         list: flag(boolean, "list all locks and elections with their holders"),
@@ -295,7 +297,9 @@ export const ctlTree: Command = {
     elect: {
       summary: "campaign in an election, or observe one",
       usage: "<name> [proposal] [-- command...]",
-      details: "The winner remains the leader until it is interrupted or the command exits.",
+      details:
+        "The winner remains the leader until it is interrupted or the command exits. " +
+        "If the leadership is lost or cannot be renewed, the command is stopped, and the exit code is 1.",
       examples: ["% scheduler host-1", "% scheduler --listen"],
       flags: { listen: flag(boolean, "observe the election and print each new leader", { short: "l" }) },
       run: locks("elect"),
