@@ -124,6 +124,11 @@ export const standbyLevel = 8;
 /** The cluster remembers what each member has acknowledged, and so detects an old copy of a disk (`consensus/receipts.ts`). */
 export const receiptsLevel = 9;
 
+// Level 10 (release 0.9.0)
+
+/** Locks and elections keep their holders when the whole store is replaced (`state/restore/keep-locks.ts`). */
+export const restoreKeepsLocksLevel = 10;
+
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.
  * The number alone makes older releases refuse the database: 0.1.0 does not read the feature level, and would serve all keys
@@ -132,7 +137,7 @@ export const receiptsLevel = 9;
 export const guardedFormat = 3;
 
 /** The newest level that this build knows. */
-export const newestLevel = 9;
+export const newestLevel = 10;
 
 /**
  * The lowest value of `--hold-feature-level`. Lower levels lack parts of authentication, managed mode and the setup file,
@@ -144,6 +149,7 @@ export const heldLevelMin = 7;
 export const featuresByLevel: ReadonlyMap<number, string> = new Map([
   [standbyLevel, "running as a standby cluster"],
   [receiptsLevel, "detection of old copies of a member's disk"],
+  [restoreKeepsLocksLevel, "replacing the whole store while locks are in use"],
 ]);
 
 /**

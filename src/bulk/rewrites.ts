@@ -56,6 +56,8 @@ export interface UndoPlan extends WritePlan {
   readonly modifiedSince: number;
   /** The number of keys that are skipped because their lease has expired, or the user may not use it. */
   readonly withoutLease: number;
+  /** The number of keys that are skipped because they may be locks. */
+  readonly locks: number;
 }
 
 /** Plans the writes that revert `keys`, or by default all keys that differ, to their state at `sides.before`. */
@@ -68,24 +70,25 @@ export async function planUndo(
   const all =
     keys === undefined ? await differencesOf(access, sides, "", selectedKeysMax, Infinity) : undefined;
   if (all?.next !== undefined) throw tooManyKeys();
-  let [modifiedSince, withoutLease] = [0, 0];
+  let [modifiedSince, withoutLease, locks] = [0, 0, 0];
   async function* wanted(): AsyncGenerator<Write> {
     const pace = pacer();
     for (const item of all?.items ?? keys!.map((key) => ({ key: toBinaryString(key) }))) {
       const key = fromBinaryString(item.key);
       await pace();
       const old = await oldOf(access, sides.before, item);
-      const base = (await keyAt(access, sides.after, key))?.modRevision ?? 0n;
-      const revert = await revertOf({ key, old, base }, (id) =>
+      const { modRevision: base = 0n, lease: leaseNow } = (await keyAt(access, sides.after, key)) ?? {};
+      const revert = await revertOf({ key, old, base, leaseNow }, (id) =>
         services.browser.leases.may(id, "write", call),
       );
       if (((await getKey(access, key)).kv?.modRevision ?? 0n) !== base) modifiedSince++;
       else if (revert === "expired") withoutLease++;
+      else if (revert === "lock") locks++;
       else yield revert;
     }
   }
   const plan = await planWrites(access, wanted(), true, { isUndo: true });
-  return { ...plan, modifiedSince, withoutLease };
+  return { ...plan, modifiedSince, withoutLease, locks };
 }
 
 /** Returns the protected prefixes under which `writes` would delete a key. All such keys must start with `prefix`. */

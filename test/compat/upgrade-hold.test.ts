@@ -73,7 +73,10 @@ test("a standby and its source return to 0.7.0 after a held upgrade, and then fi
 
   await runWith("before", released());
   const held = await runWith("held", holding(8));
-  await untilCondition(held.source, "Waiting: detection of old copies of a member's disk.");
+  await untilCondition(
+    held.source,
+    "Waiting: detection of old copies of a member's disk; replacing the whole store",
+  );
   // 0.7.0 does not know this part of the standby's record.
   await until("the standby has a report on its source", async () =>
     (await overviewOf(held.standby)).conditions!.some(

@@ -12,11 +12,16 @@ export interface ModelSnapshot {
   readonly users: UsersModel;
 }
 
+type Contents = Pick<ModelSnapshot, "keys" | "leases">;
+
 export interface ModelRestore {
   readonly id: string;
   readonly source: string;
   readonly snapshot: ModelSnapshot;
   readonly withUsers: boolean;
+  readonly keepsLocks: boolean;
+  /** The keys and leases directly after the restore. */
+  result?: Contents;
   /** The version with which its record was created. */
   readonly version: number;
   done?: { readonly index: number; readonly revisionBefore: number; readonly revision: number };
@@ -26,6 +31,29 @@ export interface ModelRestore {
 }
 
 const revisionGap = 1_000;
+
+/** The contents of `snapshot`, but with the locks that `store` has now. Their keys get the mod revision `main`. */
+function withLocksOf(store: KvModel, snapshot: Contents, main: number): Contents {
+  const leased = store.live("\0", "\0", store.revision).filter(({ lease }) => lease !== 0n);
+  const isNamed = ({ key, lease }: ModelVersion): boolean =>
+    lease !== 0n && [lease.toString(16), lease.toString()].some((id) => key.endsWith(`/${id}`));
+  const held = leased.filter((now) => {
+    const old = snapshot.keys.find(({ key }) => key === now.key);
+    return isNamed(now) || old === undefined || (old.lease !== 0n && old.lease !== now.lease);
+  });
+  const former = snapshot.keys.filter((old) => isNamed(old) || held.some(({ key }) => key === old.key));
+  const leases = new Map(snapshot.leases);
+  for (const { lease } of former) if (!store.leases.has(lease)) leases.delete(lease);
+  const others = snapshot.keys.filter(
+    (old) => !former.includes(old) && (old.lease === 0n || leases.has(old.lease)),
+  );
+  for (const { lease } of leased) {
+    const { granted } = store.leases.get(lease)!;
+    leases.set(lease, { granted, remaining: granted });
+  }
+  const keys = [...others, ...held.map((now) => ({ ...now, main }))];
+  return { keys: keys.sort((a, b) => (a.key < b.key ? -1 : 1)), leases };
+}
 
 export class RestoresModel {
   /** The snapshots that were offered for a restore, by the `source` of the restore. */
@@ -48,10 +76,11 @@ export class RestoresModel {
       if (known !== undefined) known.deleted = true;
       return;
     }
-    const { source, withUsers, confirmed = false } = JSON.parse(value) as ModelRestore;
+    const { source, withUsers, keepsLocks = false, confirmed = false } = JSON.parse(value) as ModelRestore;
     const snapshot = this.snapshots.get(source)!;
     if (known !== undefined) known.confirmed = confirmed;
-    else this.all.set(id, { id, source, snapshot, withUsers, version, confirmed, deleted: false });
+    else
+      this.all.set(id, { id, source, snapshot, withUsers, keepsLocks, version, confirmed, deleted: false });
   }
 
   /** Applies a restore entry. Returns undefined if the command is none, or if its restore is not pending. */
@@ -63,7 +92,8 @@ export class RestoresModel {
     const revision = Math.max(keys.revision, snapshot.revision) + revisionGap;
     restore.done = { index, revisionBefore: keys.revision, revision };
     this.revisions.push(revision);
-    keys.restore(snapshot.keys, snapshot.leases, revision);
+    restore.result = restore.keepsLocks ? withLocksOf(keys, snapshot, revision - 1) : snapshot;
+    keys.restore(restore.result.keys, restore.result.leases, revision);
     this.safeguards.restored(restore.id, restore.version);
     if (restore.withUsers) this.users.restore(snapshot.users, level);
     return { kind: "other", revision };

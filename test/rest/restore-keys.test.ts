@@ -99,13 +99,23 @@ describe.each(Object.keys(ways))("%s", (way) => {
   test("restores values and leases, and deletes added keys", async () => {
     const [first, second] = [await grant(), await grant()];
     for (const key of ["changed", "gained"]) await put(key, "1");
-    for (const key of ["deleted", "lost", "moved"]) await put(key, "1", first);
+    for (const key of ["deleted", "lost", "updated"]) await put(key, "1", first);
     const [point, before] = [await mark(), await contents()];
     for (const key of ["changed", "added"]) await put(key, "2");
-    for (const key of ["gained", "moved"]) await put(key, "1", second);
+    await put("gained", "1", second);
+    await put("updated", "2", first);
     await put("lost", "1");
     await remove("deleted");
     expect([await restore(point), await contents()]).toEqual(["restored", before]);
+  });
+
+  test("skips keys that another lease has taken or created", async () => {
+    const [first, second] = [await grant(), await grant()];
+    await put("moved", "1", first);
+    const point = await mark();
+    for (const key of ["moved", "added"]) await put(key, "2", second);
+    const changed = await contents();
+    expect([await restore(point), await contents()]).toEqual(["skipped some", changed]);
   });
 
   test("skips keys whose lease has expired", async () => {

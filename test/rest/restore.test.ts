@@ -149,14 +149,15 @@ test("the counts of a large prefix follow the store from one comparison to the n
   expect(await compared()).toEqual(counts(1, 0, 119, 0));
 });
 
-test("a lock taken after the snapshot is free after a restore, while its lease can still be renewed", async () => {
+test("a lock taken after the snapshot stays held after a restore, until its lease ends", async () => {
   await api.ok("POST", "/leases", { id: "b1", ttl: 600 });
   await api.run("/snapshots");
   await api.put({ "taken/later?lease=b1": "1" });
   await api.run(`${await api.open()}/restore`, { withUsers: false });
-  expect(await api.values("taken/")).toEqual({});
+  expect(await api.values("taken/")).toEqual({ "taken/later": "1" });
   expect((await api.send("POST", "/leases/b1/keepalive")).status).toBe(200);
   await api.ok("DELETE", "/leases/b1");
+  expect(await api.values("taken/")).toEqual({});
 });
 
 test("a restore of the whole store does not count as a compaction", async () => {

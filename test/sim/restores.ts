@@ -416,12 +416,12 @@ function stagedFileOf({ bytes, keys, bump }: Snapshot, coordinator: Member) {
 }
 
 /** P2: right after a restore, a member has the keys and leases of the snapshot, and no earlier revision. */
-function checkState(name: string, state: StateMachine, { source, snapshot, done }: ModelRestore): void {
-  const expected = snapshot.keys.map((version) => modelRecord(version));
+function checkState(name: string, state: StateMachine, { source, result, done }: ModelRestore): void {
+  const expected = result!.keys.map((version) => modelRecord(version));
   const leases = [...state.leases.each()].map(({ id }) => id);
   const differs = (what: string) => () => `P2: after the restore of ${source}, ${name} has ${what}`;
   claim(sameRecords(state.keys.range(everything).records, expected), differs("other keys"));
-  claim(Bun.deepEquals(new Set(leases), new Set(snapshot.leases.keys())), differs("other leases"));
+  claim(Bun.deepEquals(new Set(leases), new Set(result!.leases.keys())), differs("other leases"));
   claim(state.revision === done!.revision, differs(`revision ${state.revision}`));
   claim(state.compactedRevision === done!.revision, differs("revisions that are not compacted"));
 }

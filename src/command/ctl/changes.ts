@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { isatty } from "node:tty";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { isTooLarge, txnOf, type Write } from "../../service/kv/batches";
-import { type Revert, revertOf, withoutLeaseWarning } from "../../service/restore/revert";
+import { releasedLockText, type Revert, revertOf, withoutLeaseWarning } from "../../service/restore/revert";
 import { brokenSyntax, describeFault } from "../../values/broken-syntax";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
@@ -50,6 +50,21 @@ function showWrite(session: Session, key: Uint8Array, verb: string, revision: bi
   });
 }
 
+/** The write that brings back a deleted key. */
+async function recreationOf(
+  session: Session,
+  old: Pick<KeyValue, "key" | "value" | "lease">,
+): Promise<Revert> {
+  const { key } = old;
+  const revert = await revertOf(
+    { key, old, base: 0n, leaseNow: undefined },
+    (id) => hasLease(session, id),
+    true,
+  );
+  if (typeof revert === "string") throw new Error(`cannot restore ${quote(key)}: ${releasedLockText}`);
+  return revert;
+}
+
 export async function restore(session: Session): Promise<void> {
   const { line } = session;
   const [name] = session.exactly(
@@ -78,10 +93,7 @@ export async function restore(session: Session): Promise<void> {
       `${quote(key)} did not exist at revision ${point.revision}; run "keelson ctl history" to list its versions`,
     );
   await requireClaim(session, key, past.value);
-  const recreation =
-    current === undefined
-      ? ((await revertOf({ key, old: past, base: 0n }, (id) => hasLease(session, id), true)) as Revert)
-      : undefined;
+  const recreation = current === undefined ? await recreationOf(session, past) : undefined;
   const write = recreation ?? replacing(key, current, past.value);
   async function retryOnMember(error: unknown): Promise<bigint> {
     if (!isTooLarge(error)) throw error;

@@ -87,7 +87,7 @@ export const ourCommands: Readonly<Record<string, Command>> = {
       `${points} The value is written as a new revision, and an existing key keeps its current lease. A deleted key ` +
       "gets its earlier lease, or none if that has expired. With " +
       "--prefix or A..B, leases are restored too, and keys created after A are deleted. " +
-      "A key is skipped if it was modified after B or its lease has expired; the exit code is then 3. " +
+      "A key is skipped if it was modified after B, its lease has expired, or it may belong to a lock; the exit code is then 3. " +
       "Restoring a prefix shows a preview, prompts, and uses transactions of up to 64 keys.",
     offers: ["key"],
     isOurs: true,

@@ -3,7 +3,7 @@ import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { inBatches, Tally, withinRate, type Write, writeAll } from "../../service/kv/batches";
 import { revertOf } from "../../service/restore/revert";
-import { skippedDependentsText } from "../../service/restore/wording";
+import { skippedDependentsText, skippedLocksText } from "../../service/restore/wording";
 import { bytesOf } from "../framework/byte-text";
 import { Failure } from "../framework/failure";
 import { quote } from "../framework/go-text";
@@ -73,10 +73,17 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
   const isUsable = (id: bigint) => leases.getOrInsertComputed(id, () => hasLease(session, id));
   const [writes, tally] = [[] as Write[], new Tally()];
   const objects = new ObjectUndo(session);
+  let locks = 0;
   async function* changes(report: (done: number, total: number) => void) {
     for await (const { key, before, after } of changesBetween(session, scope, points, report)) {
       await objects.add(key, before?.value, after?.value);
-      yield { key, value: before?.value, old: before, base: after?.modRevision ?? 0n };
+      yield {
+        key,
+        value: before?.value,
+        old: before,
+        base: after?.modRevision ?? 0n,
+        leaseNow: after?.lease,
+      };
     }
   }
   await withProgress((report) =>
@@ -90,7 +97,8 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
         const revert =
           (current[at]?.modRevision ?? 0n) === change.base ? await revertOf(change, isUsable) : "modified";
         if (typeof revert === "string") {
-          tally.skip(change.key, revert);
+          if (revert === "lock") locks++;
+          else tally.skip(change.key, revert);
           objects.markSkipped(change.key);
         } else writes.push(revert);
       }
@@ -99,11 +107,12 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
   if (tally.modified > 0) complain(`Skipping ${plural(tally.modified, "key")} modified after revision ${to}`);
   if (tally.expired > 0)
     complain(`Skipping ${plural(tally.expired, "key")} whose lease has expired or is inaccessible`);
+  if (locks > 0) complain(`Skipping ${skippedLocksText(locks)}`);
   const deletes = writes.some(({ value }) => value === undefined);
   if (scope.isPrefix && deletes) await checkProtection(session, rangeOf(scope), writes);
   const notes = newerKeysNotes(session, scope, to, deletes);
   if (session.line.isOn("dry-run"))
-    return showDryRun(session, writes, { skipped: tally.modified + tally.expired }, notes);
+    return showDryRun(session, writes, { skipped: tally.modified + tally.expired + locks }, notes);
   if (scope.isPrefix && writes.length > 0)
     await confirmWrites(
       session,
@@ -120,7 +129,7 @@ export async function undo(session: Session, scope: Scope): Promise<void> {
   };
   const revision = (await applyAll(session, writes, tally, options)) || undefined;
   const { withheld } = objects;
-  const skipped = tally.modified + tally.expired + withheld.length;
+  const skipped = tally.modified + tally.expired + locks + withheld.length;
   const changedMeanwhile = writes.length - tally.written - withheld.length;
   if (changedMeanwhile > 0)
     complain(`Skipped ${plural(changedMeanwhile, "key")} whose value or lease changed during the restore`);

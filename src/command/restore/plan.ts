@@ -3,7 +3,7 @@ import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import type { CopyResult } from "../../service/restore/copy-back";
-import { changedClaimsWarning, lostSafeguardsText } from "../../service/restore/wording";
+import { changedClaimsWarning, keptLocksText, lostSafeguardsText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
@@ -30,7 +30,7 @@ export interface Plan {
   readonly counts: Counts;
   /** The first keys that differ. */
   readonly rows: readonly Row[];
-  /** Absent if the store is replaced, or if the member runs a release before 0.3.0. */
+  /** Absent if no key differs, or if the member runs a release before 0.3.0. */
   readonly forecast?: ForecastJson;
 }
 
@@ -66,7 +66,7 @@ export function copyRequestOf({ scope, deletesAdded, revision }: Plan): object {
 
 export async function withForecast(remote: Remote, { client }: Opening, plan: Plan): Promise<Plan> {
   // Releases before 0.3.0 report no origin, and have no dry run.
-  if (plan.mode !== "keys" || changesOf(plan) === 0 || plan.preview.origin === undefined) return plan;
+  if (changesOf(plan) === 0 || plan.preview.origin === undefined) return plan;
   const { body } = await sendRequest(remote, {
     method: "POST",
     path: `/previews/${plan.preview.id}/copy`,
@@ -75,7 +75,13 @@ export async function withForecast(remote: Remote, { client }: Opening, plan: Pl
     client,
     timeoutMinMs: destinationTimeoutMs,
   });
-  return { ...plan, forecast: body as ForecastJson };
+  const forecast = body as ForecastJson;
+  if (plan.mode === "keys") return { ...plan, forecast };
+  // Replacing the store restores the leases too, so it skips only locks.
+  const { locks, firstLocks = [] } = forecast;
+  return locks === undefined
+    ? plan
+    : { ...plan, forecast: { expired: 0, firstExpired: [], locks, firstLocks } };
 }
 
 /** The number of keys that the restore writes, deletes, or skips because of their lease. */
@@ -104,8 +110,8 @@ export function undoLines({ revision, scope }: Plan, result: Partial<CopyResult>
 
 export function planLines(plan: Plan): string[] {
   const { preview, mode, scope, counts, rows, deletesAdded, forecast } = plan;
-  const { expired = 0, firstExpired = [] } = forecast ?? {};
-  const skipped = new Set(firstExpired.map((one) => bytesIn(one, "key").toHex()));
+  const { expired = 0, firstExpired = [], locks = 0, firstLocks = [] } = forecast ?? {};
+  const skipped = new Set([...firstExpired, ...firstLocks].map((one) => bytesIn(one, "key").toHex()));
   const actionOf = (row: Row): string => {
     if (skipped.has(bytesIn(row, "key").toHex())) return "skip";
     const { changed, deleted } = row.counts;
@@ -135,6 +141,7 @@ export function planLines(plan: Plan): string[] {
       ["Deleted since", `${plural(counts.deleted, "key")} to recreate`],
       ["Added since", `${plural(counts.added, "key")} to ${deletesAdded ? "delete" : "keep"}`],
       ...(expired === 0 ? [] : [["Skipped", `${countOf(expired)} of these keys (lease expired)`] as const]),
+      ...(locks === 0 ? [] : [["Skipped", `${countOf(locks)} of these keys (possibly locks)`] as const]),
       ["Unchanged", plural(counts.same, "key")],
     ]),
     ...(rows.length > 0 ? ["", ...keyTable] : []),
@@ -159,6 +166,7 @@ function addedKeyLines({ mode, scope, counts, deletesAdded }: Plan): string[] {
 }
 
 function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): string[] {
+  const locks = (forecast?.locks ?? 0) > 0 ? [keptLocksText] : [];
   if (mode === "keys")
     return [
       "Keys are written in batches, not atomically, and watchers see each write.",
@@ -168,6 +176,7 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
           ? "The key's lease has expired, so the key is restored without one and will not expire."
           : "If the key's lease has expired, the key is restored without a lease."
         : "Keys whose lease has expired are skipped.",
+      ...locks,
       ...(forecast?.changesClaims === true ? ["", changedClaimsWarning] : []),
     ];
   const { users, authEnabled } = preview.holds!;
@@ -175,7 +184,7 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
     "All keys and leases are replaced in one step; writes wait until it completes.",
     "History is compacted, and watches are canceled.",
     lostSafeguardsText,
-    "Restart clients that hold locks.",
+    ...locks,
     withUsers
       ? `Users and roles are replaced: ${plural(users, "user")}, authentication ${authEnabled || preview.keepsAuth ? "enabled" : "DISABLED"}.`
       : "Users and roles are not changed.",

@@ -5,7 +5,7 @@ import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { withoutLeaseWarning } from "../../service/restore/revert";
-import { skippedDependentsText } from "../../service/restore/wording";
+import { skippedDependentsText, skippedLocksText } from "../../service/restore/wording";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -108,7 +108,7 @@ class Session {
     const plan = await this.open.closingOnSignal(this.#plan(preview, withUsers));
     const isText = flags.writeOut !== "json";
     if (isText) printLines(planLines(plan));
-    const { rejection, expired = 0 } = plan.forecast ?? {};
+    const { rejection, expired = 0, locks = 0 } = plan.forecast ?? {};
     if (rejection !== undefined) {
       if (!isText && flags.dryRun === true) this.#report(plan, undefined, []);
       throw new Failure(1, safe(rejection));
@@ -119,7 +119,7 @@ class Session {
     if (!isText && flags.yes !== true) complain(planLines(plan).join("\n"));
     const question =
       plan.mode === "keys"
-        ? `Restore ${plural(changesOf(plan) - expired, "key")}?`
+        ? `Restore ${plural(changesOf(plan) - expired - locks, "key")}?`
         : "Replace the whole store?";
     await this.open.closingOnSignal(confirm(flags, question));
     return plan.mode === "keys" ? this.#copy(plan) : this.#replace(plan);
@@ -178,8 +178,8 @@ class Session {
       ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
       checkWith: "--dry-run",
     });
-    const { written, deleted, expired, conflicts, firstConflicts, dependents = 0 } = copied;
-    const skipped = expired + conflicts + dependents;
+    const { written, deleted, expired, conflicts, firstConflicts, dependents = 0, locks = 0 } = copied;
+    const skipped = expired + conflicts + dependents + locks;
     this.#report(plan, copied, [
       `${skipped === 0 ? `Restored ${scopeText(scope)}` : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
       ...undoLines(plan, copied),
@@ -190,6 +190,7 @@ class Session {
       say(
         `skipped ${plural(expired, "key")} whose lease has expired; to restore one without a lease, use --only-key`,
       );
+    if (locks > 0) say(safe(`skipped ${skippedLocksText(locks)}, such as ${copied.firstLocks?.[0]}`));
     if (conflicts > 0)
       say(
         safe(`skipped ${plural(conflicts, "key")} modified after the preview, such as ${firstConflicts[0]}`),

@@ -2,7 +2,11 @@
 import { isMajority } from "../../base/domain/majority";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
-import { encryptionAtRestLevel, restoreKeepsAuthLevel } from "../../base/feature-level";
+import {
+  encryptionAtRestLevel,
+  restoreKeepsAuthLevel,
+  restoreKeepsLocksLevel,
+} from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
@@ -73,7 +77,13 @@ export class RestoreCoordinator {
         "members that run older releases would disable authentication: upgrade them first, or restore without users",
       );
     const id = hex16(member.randomId());
-    const restore: Restore = { id, coordinator: hex16(member.id), ...request };
+    const keepsLocks = request.reset === undefined && member.state.featureLevel >= restoreKeepsLocksLevel;
+    const restore: Restore = {
+      id,
+      coordinator: hex16(member.id),
+      ...request,
+      ...(keepsLocks && { keepsLocks }),
+    };
     this.progress.coordinated.add(id);
     try {
       let version: number;

@@ -184,7 +184,7 @@ const undoChanges = operation({
   summary: "Undo the changes between two revisions",
   description:
     "Restores the keys under a prefix to their state at `from`, and deletes keys that were added since. Keys that were " +
-    `modified after \`to\`, or whose lease has expired, are skipped. ${limits}`,
+    `modified after \`to\`, whose lease has expired, or that may belong to a lock, are skipped. ${limits}`,
   body: {
     kind: "json",
     schema: named("UndoRequest", {
@@ -223,7 +223,8 @@ const undoChanges = operation({
         await sidesOf(access, prefix, body.from, body.to),
         keys?.map(fromBinaryString),
       );
-      return apply(access, prefix, { ...plan, skipped: plan.modifiedSince + plan.withoutLease }, body.dryRun);
+      const skipped = plan.modifiedSince + plan.withoutLease + plan.locks;
+      return apply(access, prefix, { ...plan, skipped }, body.dryRun);
     }, access.call);
   },
 });

@@ -37,6 +37,9 @@ export interface Copied {
   deleted: number;
   /** How many keys were skipped because their lease no longer exists. */
   expired: number;
+  /** How many keys were skipped because they may be locks. Omitted if zero. */
+  locks?: number;
+  firstLocks?: string[];
   /** Set if a single key was written without its lease, which no longer exists. */
   withoutLease?: true;
   conflicts: number;
@@ -63,6 +66,8 @@ interface CopyParts {
   readonly snapshot: OpenedSnapshot;
   readonly kv: Pick<KvService, "txnResponse">;
   readonly hasLease: (id: LeaseId) => boolean;
+  /** The current lease of a key, or 0. If the key has changed since the comparison, its write fails anyway. */
+  readonly leaseOf: (name: string) => LeaseId;
 }
 
 interface Differing {
@@ -72,15 +77,15 @@ interface Differing {
   readonly existsNow: boolean;
   /** The revision at which the store last wrote the key. */
   readonly writtenAt: Revision;
-  readonly revert: Revert | "expired";
+  readonly revert: Revert | "expired" | "lock";
 }
 
 /** An object to restore. The value is not held in memory; it is read again when the object is written. */
 type FoundObject = Pick<Differing, "writtenAt"> & Omit<Revert, "key" | "value">;
 
 /** Equals the maximum number of rows in a comparison, so that the preview can mark every listed key that is skipped. */
-const namedExpiredMax = 1_000;
-const namedDependentsMax = 20;
+const namedSkippedMax = 1_000;
+const namedInResultMax = 20;
 const pageKeysMax = 256;
 const pageBytesMax = 512 * 1024;
 
@@ -88,10 +93,10 @@ export function boundsOf({ kind, name }: Pick<CopyOrder, "kind" | "name">): Boun
   return { low: name, high: kind === "key" ? `${name}\0` : prefixEndOf(name) };
 }
 
-/** Yields each differing key with the write that restores it. */
+/** Yields each differing key with the write that restores it. A newer key that is to be kept is never a skipped lock. */
 async function* revertsOf(
-  { snapshot, hasLease }: Omit<CopyParts, "kv">,
-  order: Pick<CopyOrder, "kind" | "name">,
+  { snapshot, hasLease, leaseOf }: Omit<CopyParts, "kv">,
+  order: Omit<CopyOrder, "seenRevision">,
 ): AsyncGenerator<Differing> {
   for (let bounds = boundsOf(order); ;) {
     const differences = await snapshot.differences(bounds, pageKeysMax, pageBytesMax);
@@ -99,12 +104,14 @@ async function* revertsOf(
     for (const { key: name, record, existsNow, writtenAt } of differences) {
       const [key, old] = [fromBinaryString(name), record && fromBinary(KeyValueSchema, record)];
       const base = BigInt(existsNow ? writtenAt : 0);
+      const isKept = old === undefined && !order.deleteAdded;
+      const leaseNow = existsNow && !isKept ? leaseOf(name) : undefined;
       yield {
         name,
         key,
         existsNow,
         writtenAt,
-        revert: await revertOf({ key, old, base }, hasLease, order.kind === "key"),
+        revert: await revertOf({ key, old, base, leaseNow }, hasLease, order.kind === "key"),
       };
     }
     bounds = { ...bounds, low: `${differences.at(-1)!.key}\0` };
@@ -121,11 +128,13 @@ export async function forecastCopy(
     overwrite: emptyGroup(),
     newer: emptyGroup(),
     expired: emptyGroup(),
+    locks: emptyGroup(),
   };
   let [dropsLease, changesClaims] = [false, false];
   for await (const { name, existsNow, revert } of revertsOf(parts, order)) {
-    if (revert === "expired") {
-      if (groups.expired.count++ < namedExpiredMax) groups.expired.first.push(name);
+    if (typeof revert === "string") {
+      const skipped = revert === "lock" ? groups.locks : groups.expired;
+      if (skipped.count++ < namedSkippedMax) skipped.first.push(name);
       continue;
     }
     const group = revert.value === undefined ? groups.newer : existsNow ? groups.overwrite : groups.recreate;
@@ -157,11 +166,16 @@ export async function copyBack(
     tally,
     isPresent: async (dependency) => isIntact(dependency, await valueNow(parts.kv, dependency.key, call)),
   });
+  const locks = emptyGroup();
   let [done, dropsLease] = [0, false];
   /** Counts a differing key, and returns its write unless it is skipped. */
   function writeOf({ name, key, writtenAt, revert }: Omit<Differing, "existsNow">): Write[] {
     if (job.canceled) throw refuse("canceled");
     job.progress(Math.min(++done, total), total);
+    if (revert === "lock") {
+      if (locks.count++ < namedInResultMax) locks.first.push(Buffer.from(key).toString());
+      return [];
+    }
     if (revert !== "expired" && revert.value === undefined && !order.deleteAdded) return [];
     if (writtenAt <= order.seenRevision && revert !== "expired") {
       dropsLease ||= revert.dropsLease;
@@ -189,13 +203,14 @@ export async function copyBack(
     written: tally.puts,
     deleted: tally.deletes,
     expired: tally.expired,
+    ...(locks.count > 0 && { locks: locks.count, firstLocks: locks.first }),
     conflicts: tally.modified,
     firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
     ...(writeBack.withheld.size > 0 && {
       dependents: writeBack.withheld.size,
       firstDependents: writeBack.withheld
         .keys()
-        .take(namedDependentsMax)
+        .take(namedInResultMax)
         .map((key) => Buffer.from(fromBinaryString(key)).toString())
         .toArray(),
     }),
@@ -214,10 +229,10 @@ async function findObjects(
   const name = order.name || "/";
   if (!name.startsWith("/")) return found;
   const pace = pacer();
-  for await (const { name: key, writtenAt, revert } of revertsOf(parts, { kind: order.kind, name })) {
+  for await (const { name: key, writtenAt, revert } of revertsOf(parts, { ...order, name })) {
     if (job.canceled) throw refuse("canceled");
     await pace();
-    if (revert === "expired" || revert.value === undefined) continue;
+    if (typeof revert === "string" || revert.value === undefined) continue;
     const { value, base, lease = 0n, dropsLease } = revert;
     await found.dependencies.addValue(key, value);
     if (found.dependencies.has(key)) found.objects.set(key, { writtenAt, base, lease, dropsLease });

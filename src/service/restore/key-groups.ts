@@ -15,6 +15,8 @@ export interface KeyGroups {
   readonly newer: KeyGroup;
   /** Keys that are not restored, because their lease has expired. They are in no other group. */
   readonly expired: KeyGroup;
+  /** Keys that stay as they are, because they may be locks. They are in no other group. */
+  readonly locks: KeyGroup;
 }
 
 /** How many keys of a group the console lists. */

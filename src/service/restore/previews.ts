@@ -14,12 +14,12 @@ import { previewsFolderName } from "../../member/encryption/files";
 import type { MemberWith } from "../../member/member";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { compressedDataLevel } from "../../base/feature-level";
+import { compressedDataLevel, restoreKeepsLocksLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
 import { encodePieces } from "../../storage/encryption/sealed-file";
-import type { Counts, DifferenceKind, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
+import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
@@ -37,11 +37,12 @@ import {
   type CopyResult,
   forecastCopy,
 } from "./copy-back";
-import { emptyGroup, type KeyGroup, type KeyGroups, listedKeysMax } from "./key-groups";
+import type { KeyGroups } from "./key-groups";
 import { type DeletionTarget, type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
 import { spaceOf } from "./quota-space";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { DoneRestore, Restored, Restores } from "./restores";
+import { skippedLocksText } from "./wording";
 
 type Host = MemberWith<"health" | "requests" | "space" | "state" | "storage">;
 
@@ -144,7 +145,10 @@ const failedPrecondition = (text: string): StoreError => new StoreError(GrpcCode
 export class Previews {
   readonly #folder: string;
   readonly #held = new Map<string, Held>();
-  readonly #hasLease = (lease: bigint): boolean => this.parts.member.state.leases.info(lease) !== undefined;
+  readonly #leases = {
+    hasLease: (lease: bigint): boolean => this.parts.member.state.leases.info(lease) !== undefined,
+    leaseOf: (name: string): bigint => this.parts.member.state.store.index.find(name)?.lease?.id ?? 0n,
+  };
 
   constructor(private readonly parts: PreviewsParts) {
     this.#folder = previewFolderOf(parts.member);
@@ -452,7 +456,7 @@ export class Previews {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
         const revisionBefore = String(member.state.revision);
         const copied = await copyBack(
-          { snapshot, kv, hasLease: this.#hasLease, space: () => spaceOf(member) },
+          { snapshot, kv, ...this.#leases, space: () => spaceOf(member) },
           order,
           order.kind === "key" ? 1 : changed + deleted + added,
           job,
@@ -468,7 +472,7 @@ export class Previews {
       await this.#follow(snapshot);
       // This also creates the index of differing keys.
       const { revision, counts } = await snapshot.level(countsQuery(wish.name));
-      return { revision, counts, ...(await forecastCopy({ snapshot, hasLease: this.#hasLease }, wish)) };
+      return { revision, counts, ...(await forecastCopy({ snapshot, ...this.#leases }, wish)) };
     });
     return { ...forecast, rejection: await this.#rejectionOf(id, wish) };
   }
@@ -480,22 +484,13 @@ export class Previews {
     return readOnly === undefined ? this.#protectionProblem(id, wish) : refusals[readOnly].text;
   }
 
-  /** Predicts what {@link restore} does with the keys. It restores the leases too, so it skips no key. */
+  /** Predicts what {@link restore} does with the keys. It restores the leases too, so it skips only locks. */
   forecastReplacement(id: string): Promise<{ readonly counts: Counts; readonly groups: KeyGroups }> {
     return this.#use(this.#ready(id, ""), async (snapshot) => {
       await this.#follow(snapshot);
       const { counts } = await snapshot.level(countsQuery(""));
-      const groupOf = async (only: DifferenceKind): Promise<KeyGroup> => {
-        if (counts[only] === 0) return emptyGroup();
-        const { rows } = await snapshot.level({ ...countsQuery(""), only, rowsMax: listedKeysMax });
-        return { count: counts[only], first: rows.map(({ name }) => name) };
-      };
-      const groups = {
-        recreate: await groupOf("deleted"),
-        overwrite: await groupOf("changed"),
-        newer: await groupOf("added"),
-        expired: emptyGroup(),
-      };
+      const everything = { kind: "prefix", name: "", deleteAdded: true } as const;
+      const { groups } = await forecastCopy({ snapshot, ...this.#leases, hasLease: () => true }, everything);
       return { counts, groups };
     });
   }
@@ -514,6 +509,10 @@ export class Previews {
     for (const prefix of protectedIn(namedRecords, { ...boundsOf(order), single: false })) {
       const overlap = prefix.length > order.name.length ? prefix : order.name;
       if ((await this.level(id, countsQuery(overlap))).counts.added === 0) continue;
+      const { groups } = await this.#use(this.#ready(id), (snapshot) =>
+        forecastCopy({ snapshot, ...this.#leases }, { ...order, name: overlap }),
+      );
+      if (groups.newer.count === 0) continue;
       return `the restore would delete keys under the protected prefix ${quoted(prefix)}; keep the added keys, or remove the protection`;
     }
     return undefined;
@@ -532,6 +531,7 @@ export class Previews {
         const { bytes, digest, dataKeys } = await snapshot.prove(
           origin.kind === "file" || origin.kind === "backup",
         );
+        await this.#requireLocksKept(id);
         const staged = {
           source,
           snapshotRevision: facts!.revision,
@@ -543,6 +543,19 @@ export class Previews {
         };
         return replace(snapshot.databasePath, staged);
       }),
+    );
+  }
+
+  /** Members of older releases restore locks like other keys, so this throws if they would change one. */
+  async #requireLocksKept(id: string): Promise<void> {
+    const { member } = this.parts;
+    if (await member.reachesLevel(restoreKeepsLocksLevel)) return;
+    await member.linearizable();
+    const { count, first } = (await this.forecastReplacement(id)).groups.locks;
+    if (count === 0) return;
+    throw failedPrecondition(
+      `replacing the store would change ${skippedLocksText(count)}, such as ${quoted(first[0]!)}, because the cluster is ` +
+        `below feature level ${restoreKeepsLocksLevel}; finish the upgrade, or restore only the keys (--keys-only)`,
     );
   }
 

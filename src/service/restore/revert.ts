@@ -2,8 +2,12 @@
  * The rules for returning keys to an earlier state: which keys differ, and what is written for each. They are shared by
  * `keelson restore`, `keelson ctl restore`, and undo in the REST API and the console.
  */
+import { toBinaryString } from "../../base/bytes";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
+import { mayBeLock } from "../../state/restore/lock-rule";
 import type { Write } from "../kv/batches";
+
+export { mayBeLock };
 
 type Version = Pick<KeyValue, "key" | "value" | "lease">;
 
@@ -37,18 +41,28 @@ export interface Revert extends Write {
   readonly dropsLease: boolean;
 }
 
+interface Change {
+  readonly key: Uint8Array;
+  readonly old: Version | undefined;
+  /** The key's mod revision at the comparison. */
+  readonly base: bigint;
+  /** The key's lease at `base`. Undefined if the key does not exist. */
+  readonly leaseNow: bigint | undefined;
+}
+
 /**
- * Returns the write that restores the version `old`, or deletes the key if there is none. `base` is the key's mod
- * revision at the comparison.
+ * Returns the write that restores the version `old`, or deletes the key if there is none. A key that may be a lock is
+ * always skipped.
  *
  * A key whose lease is gone is skipped, because a lock or a service registration without a lease would never expire.
  * Only if the user has asked for this key `alone` is it written anyway, and the caller must then warn.
  */
 export async function revertOf(
-  { key, old, base }: { readonly key: Uint8Array; readonly old: Version | undefined; readonly base: bigint },
+  { key, old, base, leaseNow }: Change,
   hasLease: (id: bigint) => boolean | Promise<boolean>,
   alone = false,
-): Promise<Revert | "expired"> {
+): Promise<Revert | "expired" | "lock"> {
+  if (mayBeLock(toBinaryString(key), old?.lease, leaseNow)) return "lock";
   const lease = old?.lease ?? 0n;
   const dropsLease = lease !== 0n && !(await hasLease(lease));
   if (dropsLease && !alone) return "expired";
@@ -59,3 +73,6 @@ export async function revertOf(
 
 export const withoutLeaseWarning =
   "the key's lease has expired, so the key is restored without one and will not expire";
+
+export const releasedLockText =
+  "the key belongs to a lock or an election, which its client must acquire again";

@@ -3,6 +3,7 @@
  * for its own store, and `keelson undelete --into` for the source of a standby.
  */
 import { pacer } from "../../api/pacer";
+import { isLockKey } from "../../state/restore/lock-rule";
 import {
   cautionOfExisting,
   cautionsOf,
@@ -16,7 +17,6 @@ import {
   terminatingContainerOf,
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
-import { isLockKey } from "./removals";
 import { Dependencies } from "../restore/dependencies";
 import { type Space, storedBytesOf } from "../restore/quota-space";
 import { type Item, type Present, surroundingsOf } from "./surroundings";

@@ -1,8 +1,9 @@
 /** Finds the writes in a store's history with which the deletion of a key began. */
-import { hexId, type Revision } from "../../base/ids";
+import type { Revision } from "../../base/ids";
 import type { Writer } from "../../state/history/writers";
 import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { parseRecord, recordValue } from "../../state/mvcc/record";
+import { isLockKey } from "../../state/restore/lock-rule";
 import { type Slice, spend, type Steps } from "../../state/slices";
 import type { StateMachine } from "../../state/state-machine";
 import { isTransient } from "../../values/kubernetes/deletion-rules";
@@ -84,10 +85,6 @@ export function isMeantBy({ kind }: Target, object: StoredObject | undefined): b
   if (kind === "namespace") return object?.type === namespaceType;
   return kind === "key" || object === undefined || !isTransient(object);
 }
-
-/** Locks and elections name their keys after the lease. */
-export const isLockKey = (key: string, lease: bigint): boolean =>
-  lease !== 0n && key.endsWith(`/${hexId(lease)}`);
 
 export class RemovalScan {
   /** The scan covers the removals after this revision. It rises if there are too many. */

@@ -11,7 +11,7 @@ const leaseIdCodec: Codec<LeaseId> = {
   decode: (text) => BigInt(fieldsOf(text, /^(-?\d+)$/)[0]!),
 };
 
-/** The owners are dropped by an online restore, because it replaces all leases. */
+/** An online restore drops all owners, also those of the leases that it keeps for locks. */
 export const leaseOwnerKind = declareBulk({
   prefix: "~lease-owner:",
   encryption: "value-only",

@@ -6,6 +6,7 @@ import {
   standbyLevel,
 } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
+import { parseRecord } from "../mvcc/record";
 import { graftState } from "./graft";
 import { restoreKind } from "./restores";
 import { resetSourceId } from "../migration";
@@ -14,7 +15,7 @@ import { replacedUsersKind, replacedUsersName } from "../setup";
 import { rebaseState } from "./rebase";
 import { delaysKind } from "../standby/delays";
 import { StateMachine } from "../state-machine";
-import { apply, bytes, put } from "../test-support";
+import { apply, bytes, compactFully, hashOf, put, rangeOf, remove } from "../test-support";
 
 const open = () => StateMachine.open(openStateDatabase(":memory:"));
 const movePart = (state: StateMachine, step: bigint) =>
@@ -40,6 +41,48 @@ test("a restore ends a migration: the store accepts writes and rejects further s
   const restored = StateMachine.open(snapshot.database);
   expect(put(restored, "b")).toMatchObject({ kind: "put" });
   expect(movePart(restored, 1n)).toMatchObject({ name: "moveOutOfStep" });
+});
+
+test("a restore keeps the running store's locks, however far a member has compacted", () => {
+  function restoredAfter(isCompacted: boolean): StateMachine {
+    const [snapshot, running] = [open(), open()];
+    const grant = (state: StateMachine, ID: bigint, TTL = 600n) =>
+      apply(state, { case: "leaseGrant", value: { ID, TTL } });
+    for (const id of [10n, 11n, 12n]) grant(snapshot, id, 5n);
+    put(snapshot, "released/a", "", 10n);
+    put(snapshot, "expired/b", "", 11n);
+    put(snapshot, "registered", "", 11n);
+    put(snapshot, "temporary", "", 12n);
+    for (const id of [10n, 26n]) grant(running, id);
+    for (const key of ["decimal/26", "released/a", "expired/1a"])
+      put(running, key, "", key.endsWith("/a") ? 10n : 26n);
+    remove(running, "released/a");
+    put(running, "decimal/26", "again", 26n);
+    put(running, "holder", "", 10n);
+    if (isCompacted) compactFully(running);
+    const entry = { index: running.appliedIndex + 1, term: 1, atMs: 1_000 };
+    for (const state of [snapshot, running]) state.close();
+    graftState(snapshot.database, running.database, { ...entry, restore: { ...restore, keepsLocks: true } });
+    return StateMachine.open(snapshot.database);
+  }
+  const state = restoredAfter(false);
+  const keys = state.keys.range(rangeOf("\0", "\0")).records.map((record) => {
+    const { keyStart, keyEnd, create, lease } = parseRecord(record);
+    return [Buffer.from(record.subarray(keyStart, keyEnd)).toString(), create, lease];
+  });
+  expect(keys).toEqual([
+    ["decimal/26", 2, 26n],
+    ["expired/1a", 4, 26n],
+    ["holder", 7, 10n],
+    ["temporary", 5, 12n],
+  ]);
+  expect([10n, 11n, 12n, 26n].map((id) => state.leases.info(id)?.remainingTtlSeconds)).toEqual([
+    600,
+    undefined,
+    5,
+    600,
+  ]);
+  expect(hashOf(restoredAfter(true))).toEqual(hashOf(state));
 });
 
 test("a reset is due only while the store is as it was saved, and starts the migration at revision 1", () => {

@@ -14,6 +14,7 @@ import { clockJumpsKind } from "../history/clock-jumps";
 import { decodeResultRow, type ResultRow } from "../idempotency/result-rows";
 import { noteRestoredUsers } from "../setup";
 import { storedKinds } from "../stored-kinds";
+import { keepLocks } from "./keep-locks";
 import { type Restore, restoreKind } from "./restores";
 import { copyRows, removeRows } from "./rows";
 
@@ -31,9 +32,9 @@ export interface RestoreEntry {
 }
 
 /**
- * Modifies `snapshot` in place. Its keys and leases stay. Members, alarms and the results of idempotent writes are
- * copied from `running`, which is not modified. Settings follow their declarations. The last entry applied to `running`
- * must be `index - 1`.
+ * Modifies `snapshot` in place. Its keys and leases stay, except those of locks. Locks, members, alarms and the results of
+ * idempotent writes are copied from `running`, which is not modified. Settings follow their declarations. The last entry
+ * applied to `running` must be `index - 1`.
  */
 export function graftState(
   snapshot: Database,
@@ -82,6 +83,8 @@ export function graftState(
   position.appliedIndex = before.appliedIndex;
   position.appliedTerm = before.appliedTerm;
   restored.loadMetadata();
+  // Below the compacted revision, so that no watcher gets these rows as events.
+  if (restore.keepsLocks) keepLocks(restored, previous, revision - 1);
   if (restore.withUsers) {
     if (restore.keepsAuth) restored.auth.enableWith(previous.auth.user(rootName));
     restored.auth.succeed(previous.auth, previous.cluster.featureLevel);

@@ -26,6 +26,8 @@ const RestoreShape = Type.Object({
   withUsers: Type.Boolean(),
   /** Authentication stays enabled although the snapshot has it disabled (`--secure`). From feature level 6. */
   keepsAuth: Type.Optional(Type.Literal(true)),
+  /** Locks and elections stay as they are in the running cluster. From feature level 10. */
+  keepsLocks: Type.Optional(Type.Literal(true)),
   /**
    * The staged file is empty, and the store returns to revision 1 for a migration from the cluster with the hex id
    * `source`. The store was saved at `step` and `revision`. From feature level 7.

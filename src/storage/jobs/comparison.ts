@@ -25,8 +25,6 @@ export interface Counts {
   readonly added: number;
 }
 
-export type DifferenceKind = Exclude<keyof Counts, "same">;
-
 export interface LevelQuery {
   readonly prefix: string;
   /**
@@ -36,8 +34,6 @@ export interface LevelQuery {
   readonly delimiter: string;
   readonly from: string;
   readonly onlyDiffering: boolean;
-  /** Lists only the keys with this kind of difference. The counts still cover all keys. */
-  readonly only?: DifferenceKind;
   readonly rowsMax: number;
 }
 
@@ -69,7 +65,7 @@ export type Bounds = Pick<KeyRange, "low" | "high">;
 
 const pageRows = 512;
 const differs = "old_hash IS NOT new_hash";
-const differsBy: Readonly<Record<DifferenceKind, string>> = {
+const differsBy: Readonly<Record<Exclude<keyof Counts, "same">, string>> = {
   changed: "old_hash <> new_hash",
   deleted: "new_hash IS NULL",
   added: "old_hash IS NULL",
@@ -183,17 +179,14 @@ export class Comparison {
     return { same: then - changed - deleted, changed, deleted, added };
   }
 
-  level({ prefix, delimiter, from, onlyDiffering, only, rowsMax }: LevelQuery): Level {
+  level({ prefix, delimiter, from, onlyDiffering, rowsMax }: LevelQuery): Level {
     // The index of differing keys is created only now. Before the running store was read, every key counted as
     // differing.
     this.#keys.run(`CREATE INDEX IF NOT EXISTS differing ON keys (key, old_hash, new_hash) WHERE ${differs}`);
     const high = prefixEndOf(prefix);
-    const [wanted, table] =
-      only !== undefined
-        ? [`${differs} AND ${differsBy[only]}`, differingKeys]
-        : onlyDiffering
-          ? [differs, differingKeys]
-          : ["coalesce(old_hash, new_hash) IS NOT NULL", "keys"];
+    const [wanted, table] = onlyDiffering
+      ? [differs, differingKeys]
+      : ["coalesce(old_hash, new_hash) IS NOT NULL", "keys"];
     const firstFrom = (low: string | undefined): string | undefined => {
       const [row] =
         low === undefined

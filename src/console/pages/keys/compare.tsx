@@ -12,6 +12,7 @@ import {
   type Sides,
 } from "../../../bulk/comparison";
 import { planUndo, guardsOf } from "../../../bulk/rewrites";
+import { skippedLocksText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Empty } from "../../components/boxes";
@@ -250,6 +251,7 @@ export const previewUndo: Action = {
     const left = [
       newer > 0 && `${plural(newer, "key")} modified after revision ${after.revision}`,
       expired > 0 && `${plural(expired, "key")} with an expired or inaccessible lease`,
+      plan.locks > 0 && skippedLocksText(plan.locks),
     ].filter(Boolean);
     const content = planContent(request, plan, {
       guards,

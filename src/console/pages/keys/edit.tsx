@@ -38,7 +38,12 @@ import { getKey, guarded, kubernetesPart, putOp, unchanged } from "../../../bulk
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../base/errors";
 import { PutRequestSchema, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
-import { type Revert, revertOf, withoutLeaseWarning } from "../../../service/restore/revert";
+import {
+  releasedLockText,
+  type Revert,
+  revertOf,
+  withoutLeaseWarning,
+} from "../../../service/restore/revert";
 import { Watchers } from "../../components/watchers";
 import { changesKey, forReaders, writesSome } from "./rights";
 import { scriptOf, wayBackScript } from "./write";
@@ -277,10 +282,12 @@ async function draftOf(request: PostRequest): Promise<Draft> {
   return { key, value, old, base: BigInt(base), ...options };
 }
 
-/** The write that brings back a deleted key. */
-export function recreationOf({ services, call }: PageRequest, old: KeyValue): Promise<Revert> {
+/** The write that brings back a deleted key. Throws a Problem for the key of a lock. */
+export async function recreationOf({ services, call }: PageRequest, old: KeyValue): Promise<Revert> {
   const hasLease = (id: bigint) => services.browser.leases.may(id, "write", call);
-  return revertOf({ key: old.key, old, base: 0n }, hasLease, true) as Promise<Revert>;
+  const revert = await revertOf({ key: old.key, old, base: 0n, leaseNow: undefined }, hasLease, true);
+  if (typeof revert !== "string") return revert;
+  throw new Problem("unprocessable", `This version cannot be restored: ${releasedLockText}.`);
 }
 
 export const previewValue: Action = {

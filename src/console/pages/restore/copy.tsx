@@ -22,7 +22,7 @@ import { plainLine } from "../../../values/visible";
 import { commands, curlJson } from "../keys/commands";
 import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-url";
-import { isSame as isSameVersion } from "../../../service/restore/revert";
+import { isSame as isSameVersion, mayBeLock } from "../../../service/restore/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { keysCommand } from "./commands";
 import {
@@ -73,21 +73,25 @@ export const snapshotKeyPage: Page = {
     if (old === undefined)
       return { ...head, body: <p class="lead">This key did not exist at the restore point. {present}</p> };
     const isSame = isSameVersion(now, old);
+    const isLock = mayBeLock(toBinaryString(key), old.lease, now?.lease);
+    const isOffered = !isSame && !isLock;
     const copy = { kind: "key", name: key, deleteAdded: false, revision } as const;
     return {
       ...head,
-      ...(!isSame && { title: `Preview: restore ${head.title}` }),
+      ...(isOffered && { title: `Preview: restore ${head.title}` }),
       actions: (
         <LinkButton href={previewHref(preview, "/value", parameter("k", key))} icon="download" download>
           Download value
         </LinkButton>
       ),
       body: (
-        <Screen step={isSame ? "Keys" : "Preview"} commands={isSame ? [] : copyCommands(request, copy)}>
+        <Screen step={isOffered ? "Preview" : "Keys"} commands={isOffered ? copyCommands(request, copy) : []}>
           <p class="lead">
             {isSame
               ? "The value is unchanged."
-              : `This will ${now === undefined ? "recreate" : "overwrite"} the key with its value from ${sourceText(request, preview)}.`}{" "}
+              : isLock
+                ? "This key cannot be restored, because it may belong to a lock or an election."
+                : `This will ${now === undefined ? "recreate" : "overwrite"} the key with its value from ${sourceText(request, preview)}.`}{" "}
             {present}
           </p>
           <KeyFacts of={old} />
@@ -105,7 +109,7 @@ export const snapshotKeyPage: Page = {
               />
             </Section>
           )}
-          {!isSame && (
+          {isOffered && (
             <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
               <Hidden fields={{ key64: base64Url(key), revision }} />
               {now !== undefined && mayBeClaimKey(toBinaryString(key)) && <ClaimsNotice />}

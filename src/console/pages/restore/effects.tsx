@@ -29,17 +29,18 @@ export function Effects(props: {
   readonly unchanged: number;
 }): Html {
   const { preview, of, deletesNewer, unchanged } = props;
-  const groups: (readonly [Verb, KeyGroup])[] = [
+  const groups: (readonly [Verb, KeyGroup, help?: string])[] = [
     ["Recreate", of.recreate],
     ["Overwrite", of.overwrite],
     [deletesNewer ? "Delete" : "Keep", of.newer],
     ["Skip", of.expired],
+    ["Skip", of.locks, "May belong to a lock or an election"],
   ];
   const applying = groups.filter(([, { count }]) => count > 0);
   return (
     <div class="restore-effects">
-      {applying.map(([verb, group]) => (
-        <Effect preview={preview} verb={verb} of={group} />
+      {applying.map(([verb, group, help = verbs[verb].help]) => (
+        <Effect preview={preview} verb={verb} of={group} help={help} />
       ))}
       <p class="muted">
         {applying.length === 0
@@ -50,14 +51,24 @@ export function Effects(props: {
   );
 }
 
-function Effect(props: { readonly preview: Preview; readonly verb: Verb; readonly of: KeyGroup }): Html {
-  const { preview, verb, of } = props;
+function Effect(props: {
+  readonly preview: Preview;
+  readonly verb: Verb;
+  readonly of: KeyGroup;
+  readonly help: string;
+}): Html {
+  const { preview, verb, of, help } = props;
   const keys = of.first.slice(0, listedKeysMax).map(fromBinaryString);
   // A newer key has no old value to show.
   const hrefOf = (key: Uint8Array): string =>
     verb === "Delete" || verb === "Keep" ? keyHref(key) : previewHref(preview, "/key", parameter("k", key));
   return (
-    <EffectSection verb={verb} title={`${verb} ${plural(of.count, "key")}`} {...verbs[verb]}>
+    <EffectSection
+      verb={verb}
+      title={`${verb} ${plural(of.count, "key")}`}
+      icon={verbs[verb].icon}
+      help={help}
+    >
       <KeyList
         count={of.count}
         first={keys.map((key) => (

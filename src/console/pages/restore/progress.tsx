@@ -3,7 +3,7 @@
 import type { JobView } from "../../../service/jobs";
 import type { Copied, CopyResult } from "../../../service/restore/copy-back";
 import type { Restored } from "../../../service/restore/restores";
-import { skippedDependentsText } from "../../../service/restore/wording";
+import { skippedDependentsText, skippedLocksText } from "../../../service/restore/wording";
 import type { UndeleteResult } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
 import { undeleteJobKind } from "../../../service/undelete/undeletes";
@@ -219,12 +219,15 @@ function CopySummary({ of }: { readonly of: Copied }): Html {
   const title = `${plural(of.written, "key")} written${of.deleted > 0 ? `, ${plural(of.deleted, "key")} deleted` : ""}`;
   return (
     <NoticeBox
-      tone={of.expired + of.conflicts + (of.dependents ?? 0) > 0 ? "warn" : "ok"}
+      tone={of.expired + of.conflicts + (of.dependents ?? 0) + (of.locks ?? 0) > 0 ? "warn" : "ok"}
       title={title}
       role="status"
     >
       {of.expired > 0 && (
         <p>{`Skipped ${plural(of.expired, "key")} whose lease has expired. To restore such a key without its lease, restore it individually.`}</p>
+      )}
+      {of.locks !== undefined && (
+        <SkippedKeys text={skippedLocksText(of.locks)} first={of.firstLocks ?? []} />
       )}
       {of.conflicts > 0 && (
         <SkippedKeys

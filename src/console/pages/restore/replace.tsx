@@ -2,7 +2,7 @@
 /** The preview of restoring the whole store, which is also that of an undo, and the action that replaces the store. */
 import { countOf } from "../../../base/text/format";
 import type { Preview } from "../../../service/restore/preview";
-import { lostSafeguardsText, newerKeysText } from "../../../service/restore/wording";
+import { keptLocksText, lostSafeguardsText, newerKeysText } from "../../../service/restore/wording";
 import { Problem } from "../../../api/http/problem";
 import { Section } from "../../components/boxes";
 import { Button } from "../../components/button";
@@ -102,10 +102,7 @@ async function replaceContent(
               The revision increases, and all history is compacted. Watches are canceled, and clients must
               read their keys again.
             </li>
-            <li>
-              Leases and locks return to their state at the restore point. A newer lock is released even if
-              its holder can still renew its lease, so restart the clients that hold locks.
-            </li>
+            <li>{keptLocksText} Other leases return to their state at the restore point.</li>
             <li>
               Members and the backup schedule are unchanged. Protected prefixes stay defined, but their keys
               are replaced too. {lostSafeguardsText}
