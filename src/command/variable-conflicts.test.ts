@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
+import { BadUsage } from "../config/bad-usage";
 import { parseCommandLine } from "../config/parse";
 import { type CommandName, loadCommand } from "./commands";
 import { CommandLine } from "./framework/command-line";
-import { findConflicts } from "./variable-conflicts";
+import { checkVariables } from "./variable-conflicts";
 
 const exported = { KEELSON_ENDPOINTS: "db-1:2379,db-2:2379", KEELSON_SECRET_FILE: "cluster.secret" };
 const ofMember = { KEELSON_SECURE: "true", KEELSON_CLUSTER_SECRET_FILE: "other.secret" };
@@ -11,24 +12,31 @@ const elsewhere = { ETCDCTL_ENDPOINTS: "test:2379" };
 async function found(command: string, variables: object) {
   const [name, ...words] = command.split(" ");
   const line = new CommandLine(await loadCommand(name as CommandName), words);
-  return findConflicts(`keelson ${name}`, line, { ...exported, ...variables });
+  return checkVariables(`keelson ${name}`, line, { ...exported, ...variables }).catch(
+    (error: unknown) => error,
+  );
 }
 
 test.each([
-  ["ctl del a", elsewhere, "KEELSON_ENDPOINTS (db-1:2379,db-2:2379) overrides ETCDCTL_ENDPOINTS (test:2379)"],
-  ["ctl defrag", { ETCDCTL_ENDPOINTS: "db-2:2379" }, "overrides ETCDCTL_ENDPOINTS"],
-  ["ctl del a", { ETCDCTL_ENDPOINTS: "ftp://ada:hunter2@test" }, "overrides ETCDCTL_ENDPOINTS"],
-  ["ctl del a", { ETCDCTL_DISCOVERY_SRV: "test" }, "ETCDCTL_DISCOVERY_SRV (test) overrides"],
-  ["bench put", {}, "bench ignores KEELSON_ENDPOINTS"],
-  ["apply", { ETCDCTL_USER: "ada:hunter2" }, "ETCDCTL_USER overrides KEELSON_SECRET_FILE"],
-  ["scale 1", { ETCDCTL_CERT: "ada.crt" }, "ETCDCTL_CERT overrides KEELSON_SECRET_FILE"],
-  ["ctl del a --certs-dir certs", {}, "KEELSON_SECRET_FILE overrides --certs-dir"],
+  [
+    "ctl del a",
+    elsewhere,
+    "KEELSON_ENDPOINTS (db-1:2379,db-2:2379) conflicts with ETCDCTL_ENDPOINTS (test:2379)",
+  ],
+  ["ctl defrag", { ETCDCTL_ENDPOINTS: "db-2:2379" }, "conflicts with ETCDCTL_ENDPOINTS"],
+  ["ctl del a", { ETCDCTL_ENDPOINTS: "ftp://ada:hunter2@test" }, "conflicts with ETCDCTL_ENDPOINTS"],
+  ["ctl del a", { ETCDCTL_DISCOVERY_SRV: "test" }, "conflicts with ETCDCTL_DISCOVERY_SRV (test)"],
+  ["bench put", {}, "conflicts with the default of bench"],
+  ["apply", { ETCDCTL_USER: "ada:hunter2" }, "ETCDCTL_USER and KEELSON_SECRET_FILE"],
+  ["scale 1", { ETCDCTL_CERT: "ada.crt" }, "ETCDCTL_CERT and KEELSON_SECRET_FILE"],
+  ["ctl del a --certs-dir certs", {}, "KEELSON_SECRET_FILE and --certs-dir"],
   ["ctl del a --user ada", { ETCDCTL_TOKEN_FILE: "a.jwt" }, "ETCDCTL_TOKEN_FILE and --user"],
-  ["backup now", ofMember, "KEELSON_SECRET_FILE overrides KEELSON_CLUSTER_SECRET_FILE"],
+  ["backup now", ofMember, "KEELSON_SECRET_FILE and KEELSON_CLUSTER_SECRET_FILE"],
 ])("%s with %j is a conflict", async (command, variables, text) => {
   const result = await found(command, variables);
-  expect(result).toEqual({ conflicts: [expect.stringContaining(text)], prompts: true });
-  expect(result.conflicts[0]).not.toContain("hunter2");
+  expect(result).toBeInstanceOf(BadUsage);
+  expect(String(result)).toContain(text);
+  expect(String(result)).not.toContain("hunter2");
 });
 
 test.each([
@@ -43,13 +51,13 @@ test.each([
   ["health http://test:2379", elsewhere],
   ["ctl version", elsewhere],
 ])("%s with %j is no conflict", async (command, variables) => {
-  expect(await found(command, variables)).toEqual({ conflicts: [], prompts: false });
+  expect(await found(command, variables)).toBeUndefined();
 });
 
 test.each(["ctl get a", "ctl mem li", "ctl lock --list", "status", "apply --dry-run", "import a --yes"])(
-  "%s only warns",
+  "%s is refused too",
   async (command) => {
-    expect(await found(command, elsewhere)).toEqual({ conflicts: [expect.any(String)], prompts: false });
+    expect(await found(command, elsewhere)).toBeInstanceOf(BadUsage);
   },
 );
 

@@ -1,51 +1,26 @@
-/** Warns if environment variables name different clusters or users, and prompts before such a command changes anything. */
+/** Refuses a command if environment variables name different clusters or users, because either one may be meant. */
 import { resolve, sep } from "node:path";
 import { attempt } from "../base/attempt";
 import { isSecure } from "../client/server-address";
-import type { Setting } from "../config/bad-usage";
+import { BadUsage, type Setting } from "../config/bad-usage";
 import { memberSecretVariable, parseClientEndpoints } from "../config/client-endpoints";
 import { BadValue } from "../config/flag-types";
 import type { Environment } from "../config/parse";
 import { withoutPasswords } from "../config/passwords";
 import { endpointDefault, variableOf } from "./connection-flags";
 import type { CommandLine } from "./framework/command-line";
-import { complain } from "./framework/output";
 
-/** The last words of commands that change nothing. All others prompt, so a new command is safe by default. */
-const readingVerbs: ReadonlySet<string> = new Set(
-  (
-    "audit can-i diff doctor download export get hashkv health history list ls save show space status timetolive " +
-    "top validate verify wait watch"
-  ).split(" "),
-);
-/** With one of these flags, a command is already confirmed, or changes nothing. */
-const skipsPrompt = ["yes", "dry-run", "list", "listen", "offline", "print-value"];
-
-/** `name` is what precedes the command line, such as "keelson ctl". Throws a `Failure` if the user declines. */
+/** `name` is what precedes the command line, such as "keelson ctl". Throws {@link BadUsage}. */
 export async function checkVariables(
   name: string,
   line: CommandLine,
   environment: Environment,
 ): Promise<void> {
-  const { conflicts, prompts } = await findConflicts(name, line, environment);
-  for (const conflict of conflicts) complain(`Warning: ${conflict}`);
-  if (!prompts) return;
-  const { confirmIfAttended } = await import("./framework/confirm");
-  await confirmIfAttended(`Run "${[name, ...line.path].join(" ")}" anyway?`);
-}
-
-export async function findConflicts(
-  name: string,
-  line: CommandLine,
-  environment: Environment,
-): Promise<{ readonly conflicts: readonly string[]; readonly prompts: boolean }> {
   const verb = line.path.at(-1) ?? name.split(" ").at(-1)!;
-  if (verb === "version" || verb === "completion") return { conflicts: [], prompts: false };
-  const conflicts = [endpointConflict(verb, line, environment), await loginConflict(line, environment)]
-    .filter((conflict) => conflict !== undefined)
-    .map(withoutPasswords);
-  const isSkipped = skipsPrompt.some((flag) => line.flags.get(flag)?.type.standsAlone && line.isOn(flag));
-  return { conflicts, prompts: conflicts.length > 0 && !readingVerbs.has(verb) && !isSkipped };
+  // These connect to nothing, and shells run the second one at every start.
+  if (verb === "version" || verb === "completion") return;
+  const conflict = endpointConflict(verb, line, environment) ?? (await loginConflict(line, environment));
+  if (conflict !== undefined) throw new BadUsage(withoutPasswords(conflict));
 }
 
 function endpointConflict(verb: string, line: CommandLine, environment: Environment): string | undefined {
@@ -56,13 +31,13 @@ function endpointConflict(verb: string, line: CommandLine, environment: Environm
   const shown = `${used.shownAs} (${used.text})`;
   if (verb === "bench") {
     if (addressesOf(used.text).includes(endpointDefault)) return undefined;
-    return `bench ignores ${shown} and uses ${endpointDefault}; pass --endpoints`;
+    return `${shown} conflicts with the default of bench (${endpointDefault}); pass --endpoints`;
   }
   const { ETCDCTL_DISCOVERY_SRV: domain, ETCDCTL_ENDPOINTS: other } = environment;
   if (domain && line.flags.has("discovery-srv"))
-    return `ETCDCTL_DISCOVERY_SRV (${domain}) overrides ${shown}; unset one`;
+    return `${shown} conflicts with ETCDCTL_DISCOVERY_SRV (${domain}); unset one`;
   if (!other || addressesOf(other).join() === addressesOf(used.text).join()) return undefined;
-  return `${shown} overrides ETCDCTL_ENDPOINTS (${other}); unset one`;
+  return `${shown} conflicts with ETCDCTL_ENDPOINTS (${other}); unset one`;
 }
 
 /** The servers of a list, regardless of their order and spelling. */
@@ -94,27 +69,23 @@ async function loginConflict(line: CommandLine, environment: Environment): Promi
     : [];
   const used = token ?? user ?? certificate ?? secret;
   if (used === undefined || used.shownAs.startsWith("--")) return undefined;
-  const overrides = (other: Setting | undefined) =>
-    other && `${used.shownAs} overrides ${other.shownAs} as the login; remove one`;
+  const conflictWith = (other: Setting | undefined) =>
+    other && `${used.shownAs} and ${other.shownAs} both specify a login; remove one`;
 
-  if (used === token) {
-    // Which one is used depends on the kind of token and on the API.
-    const other = user ?? secret;
-    return other && `${used.shownAs} and ${other.shownAs} both specify a login; remove one`;
-  }
+  if (used === token) return conflictWith(user ?? secret);
   // A server may require a certificate as well as a password, so only the secret competes with a user.
-  if (used === user) return used.text.split(":")[0] === "root" ? undefined : overrides(secret);
+  if (used === user) return used.text.split(":")[0] === "root" ? undefined : conflictWith(secret);
   if (used === certificate) {
-    if (secret !== undefined) return (await isOfRoot(used.text)) ? undefined : overrides(secret);
+    if (secret !== undefined) return (await isOfRoot(used.text)) ? undefined : conflictWith(secret);
     return directory && resolve(used.text).startsWith(resolve(directory.text) + sep)
       ? undefined
-      : overrides(directory);
+      : conflictWith(directory);
   }
   const ofMember = memberSecretVariable(environment);
-  if (ofMember !== undefined && resolve(ofMember.text) !== resolve(used.text)) return overrides(ofMember);
+  if (ofMember !== undefined && resolve(ofMember.text) !== resolve(used.text)) return conflictWith(ofMember);
   // A member that runs with --secure and its own certificates has both variables.
   const isOfMember = ofMember && environment["KEELSON_PEERS"] && line.given("certs-dir") === undefined;
-  return isOfMember ? undefined : overrides(directory);
+  return isOfMember ? undefined : conflictWith(directory);
 }
 
 async function isOfRoot(certificateFile: string): Promise<boolean> {

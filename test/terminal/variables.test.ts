@@ -45,10 +45,14 @@ test.each([
 });
 
 test.each(["ctl get app/a", "label remove", "snapshot save b.db"])(
-  "a user overrides the secret in %s",
+  "in %s, a user's variable conflicts with the secret, and a flag overrides it",
   async (words) => {
-    const { code, error } = await run(`ETCDCTL_USER=ada:secret keelson ${words}`);
-    expect(error).toStartWith("Warning: ETCDCTL_USER overrides KEELSON_SECRET_FILE");
+    const conflict = await run(`ETCDCTL_USER=ada:secret keelson ${words}`);
+    expect(conflict.error).toEndWith(
+      "ETCDCTL_USER and KEELSON_SECRET_FILE both specify a login; remove one\n",
+    );
+    expect(conflict.code).not.toBe(0);
+    const { code, error } = await run(`keelson ${words} --user ada:secret`);
     expect(error).toMatch(/permission denied|role/i);
     expect(code).not.toBe(0);
   },
@@ -73,27 +77,27 @@ test("the demo starts, and is reached with the variable that it prints", async (
   expect((await run("keelson ctl get only-in-demo")).out).toBe("");
 });
 
-test("in a script, a conflict is a warning and the precedence stays", async () => {
-  expect(await run(`etcdctl put gone 1; ${elsewhere} etcdctl del gone`)).toEqual({
-    out: "OK\n1\n",
-    error: expect.stringContaining("overrides ETCDCTL_ENDPOINTS (127.0.0.1:1)"),
-    code: 0,
-  });
+test.each([
+  "etcdctl del --prefix both/",
+  "etcdctl get both/a",
+  "keelson ctl del --prefix both/",
+  "keelson import keys.ndjson --yes",
+  "keelson export",
+  "keelson snapshot save c.db",
+  "keelson scale 1",
+  "keelson status",
+  "keelson health",
+  "keelson migrate --release",
+])("conflicting endpoints are an error: %s", async (command) => {
+  await run("etcdctl put both/a 1");
+  const { code, out, error } = await run(`${elsewhere} ${command}`);
+  expect(error).toEndWith("conflicts with ETCDCTL_ENDPOINTS (127.0.0.1:1); unset one\n");
+  expect([code === 0, out]).toEqual([false, ""]);
+  expect((await run("etcdctl get both/a")).out).toBe("both/a\n1\n");
 });
 
-test("on a terminal, a conflict prompts before a change, also with piped input", async () => {
+test("on a terminal, a conflict is an error too, without a prompt", async () => {
   using terminal = new Terminal(200, { ...variables, PATH: `${programFolder()}:${process.env["PATH"]}` });
-  const answer = async (command: string, typed: string, shown: RegExp): Promise<void> => {
-    await terminal.start(command);
-    await terminal.shows(/overrides ETCDCTL_ENDPOINTS.*\n.*anyway\? \[y\/N\]/);
-    terminal.press(typed, "Enter");
-    await terminal.shows(shown);
-  };
-  await answer(`echo piped | ${elsewhere} etcdctl put app/b`, "y", /OK\nexit 0/);
-  const canceled = /nothing was changed\nexit 1/;
-  await answer(`echo y | ${elsewhere} etcdctl put app/b`, "n", canceled);
-  for (const command of ["keelson ctl del --prefix app/", "etcdctl del --prefix app/", "keelson scale 1"])
-    await answer(`${elsewhere} ${command}`, "", canceled);
-  await terminal.start(`${elsewhere} etcdctl get app/b`);
-  await terminal.shows(/overrides.*\napp\/b\npiped\s+exit 0/);
+  await terminal.start(`${elsewhere} etcdctl del --prefix app/`);
+  await terminal.shows(/conflicts with ETCDCTL_ENDPOINTS.*\nexit 1/);
 });

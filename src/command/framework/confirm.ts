@@ -26,27 +26,7 @@ export async function confirm(
       2,
       "confirmation required, but standard input is not a terminal; pass --yes to proceed",
     );
-  await ask(question, readLine);
-}
-
-/**
- * Prompts only if standard error is a terminal, so that unattended scripts continue. Piped input is left for the
- * command, as in `put KEY < FILE`.
- */
-export async function confirmIfAttended(question: string): Promise<void> {
-  if (!isatty(2)) return;
-  if (isatty(0)) return ask(question, readLine);
-  const { open } = await import("node:fs/promises");
-  await using terminal = await open("/dev/tty").catch(() => undefined);
-  if (terminal === undefined) return;
-  await ask(question, async () => {
-    const { buffer, bytesRead } = await terminal.read(Buffer.alloc(4096));
-    return buffer.subarray(0, bytesRead);
-  });
-}
-
-async function ask(question: string, answer: () => Promise<Buffer | undefined>): Promise<void> {
   outputStream(2).write(`${question} [y/N] `);
-  if (!/^y(es)?$/i.test(String((await answer()) ?? "").trim()))
+  if (!/^y(es)?$/i.test(String((await readLine()) ?? "").trim()))
     throw new Failure(1, "canceled; nothing was changed");
 }

@@ -198,21 +198,24 @@ test("release 0.4.0 is a source and a target, but is not reset", async () => {
   expect(refused.said()).toContain("may not fit into the target's --quota-backend-bytes");
   await put(stage.client(old.url), "still writable");
 
-  const variables = [`KEELSON_ENDPOINTS=${keelson.url}`, `ETCDCTL_ENDPOINTS=${old.url}`];
-  const preview = stage.start([
-    "env",
-    ...variables,
-    ...keelsonCommand(),
-    "migrate",
-    "--from",
-    old.url,
-    "--overwrite",
-    "--dry-run",
-  ]);
+  const startPreview = (...variables: string[]) =>
+    stage.start([
+      "env",
+      `KEELSON_ENDPOINTS=${keelson.url}`,
+      ...variables,
+      ...keelsonCommand(),
+      "migrate",
+      "--from",
+      old.url,
+      "--overwrite",
+      "--dry-run",
+    ]);
+  const ambiguous = startPreview(`ETCDCTL_ENDPOINTS=${old.url}`);
+  await expect(ambiguous.output()).rejects.toThrow("conflicts with ETCDCTL_ENDPOINTS");
+  const preview = startPreview();
   expect(await preview.output()).toMatch(
     /^Not copied: any quotas, any protected prefixes, any issuers[^]*2 keys will be replaced/,
   );
-  expect(preview.said()).toContain("overrides ETCDCTL_ENDPOINTS");
 });
 
 test("a Keelson source is reached with its secret, lists what is not copied first, and each side answers as documented", async () => {
