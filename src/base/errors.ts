@@ -247,9 +247,12 @@ export const refusals = {
   /** Only Keelson has this error. An idempotency key was used again for a different request. */
   idempotencyKeyReused: invalidArgument("keelson: the idempotency key was used for another request"),
   tooManyIdempotencyKeys: unavailable("keelson: too many idempotency keys are stored"),
-  /** The next two errors exist only in Keelson. They concern managed mode; see `member/managed`. */
+  /** The next three errors exist only in Keelson. They concern managed mode; see `member/managed`. */
   notManaged: failedPrecondition(
     "keelson: managed mode is not active on this member: start all members with --peers and the same --cluster-size",
+  ),
+  wouldRejoin: failedPrecondition(
+    "keelson: the cluster is in managed mode, so the removed member would rejoin",
   ),
   badClusterSize: invalidArgument("keelson: the cluster size must be a whole number from 1 to 15"),
   /** Only Keelson has this error; see {@link QuotaError}. etcd's clients do not retry after this code. */

@@ -1,11 +1,11 @@
 /** Members are added and removed while flags from earlier days are still set. */
 import { afterEach, expect, test } from "bun:test";
-import type { MembershipPreviewJson } from "../../src/rest/operations/cluster";
 import type { ManagedJson } from "../../src/rest/operations/managed";
-import type { ClusterMember } from "../tools/cluster";
+import { shell } from "../terminal/programs";
+import { type ClusterMember, listed } from "../tools/cluster";
 import { type ManagedCluster, startManagedCluster, waitsWith } from "../tools/managed-cluster";
 import { keelsonCommand, scratchDir } from "../tools/server";
-import { until, untilAnswered } from "../tools/until";
+import { until } from "../tools/until";
 
 type Three = [ClusterMember, ClusterMember, ClusterMember];
 
@@ -26,37 +26,42 @@ async function warningsAt({ clientUrl }: ClusterMember): Promise<string> {
   return warnings.join("\n");
 }
 
-test("ctl member remove warns that the member rejoins, and names the command that keeps it out", async () => {
+test("member remove is refused in every API, and names the command that keeps the member out", async () => {
   cluster = await startManagedCluster({ size: 3 });
   const [m1, m2, m3] = cluster.members as Three;
-  const advice = /^Warning: .*managed mode.* keelson managed remove m3$/m;
-  const { m3: id } = await cluster.voters();
-  const preview = () => keelson(m1, "ctl", "member", "remove", "m3", "--dry-run");
-  // Members count as healthy only after they have been connected for some seconds.
-  await untilAnswered("the removal is allowed", async () => Boolean(await Bun.sleep(1_000).then(preview)));
-  expect(await preview()).toMatch(advice);
+  const advice = /managed mode, so the removed member would rejoin.* run: keelson managed remove m3/;
+  const before = await cluster.voters();
+  const id = before["m3"]!;
   await m3.stop();
-  expect(await keelson(m1, "ctl", "member", "remove", id!)).toMatch(advice);
+  // etcd's own rules allow the removal of a stopped member at once.
+  const etcdctl = await shell(`etcdctl --endpoints ${m1.clientUrl} member remove ${id}`, {});
+  expect(etcdctl).toEqual({ code: 1, out: "", error: expect.stringMatching(advice) });
+  for (const asked of [m1, m2]) {
+    await expect(keelson(asked, "ctl", "member", "remove", "m3")).rejects.toThrow(advice);
+    await expect(keelson(asked, "ctl", "member", "remove", "m3", "--dry-run")).rejects.toThrow(advice);
+    const rest = await fetch(`${asked.clientUrl}/api/v1/members/m3`, { method: "DELETE" });
+    expect([rest.status, await rest.text()]).toEqual([409, expect.stringMatching(advice)]);
+    const body = JSON.stringify({ ID: String(BigInt(`0x${id}`)) });
+    const gateway = await fetch(`${asked.clientUrl}/v3/cluster/member/remove`, { method: "POST", body });
+    expect(await gateway.text()).toMatch(advice);
+  }
+  expect(await listed(m1)).toHaveLength(3);
+
   await keelson(m1, "managed", "remove", "m3");
   await cluster.launch(m3);
   await waitsWith(m3, "m3 was removed by an operator");
   await cluster.voters([m1, m2]);
 });
 
-test("REST warns that a removed member rejoins, in the dry run, the response and the OpenAPI document", async () => {
-  cluster = await startManagedCluster({ size: 3 });
+test("member remove still undoes a member add", async () => {
+  cluster = await startManagedCluster({ size: 1 });
   const [m1] = cluster.members as Three;
-  const api = `${m1.clientUrl}/api/v1`;
-  const remove = async (query = "") =>
-    (await (await fetch(`${api}/members/m3${query}`, { method: "DELETE" })).json()) as MembershipPreviewJson;
-  const warnings = [expect.stringMatching(/m3 rejoins .* DELETE \/api\/v1\/managed\/members\/m3/)];
-  const { m3: id } = await cluster.voters();
-  expect(await remove("?dryRun=true")).toMatchObject({ dryRun: true, warnings });
-  await until("the removal is allowed", async () => (await remove("?dryRun=true")).refusal === undefined);
-  expect(await remove()).toMatchObject({ members: { length: 2 }, warnings });
-  await until("m3 has rejoined", async () => ![id, undefined].includes((await cluster.voters())["m3"]));
-  const document = await (await fetch(`${api}/openapi.json`)).text();
-  expect(document).toContain("In managed mode, a running member rejoins");
+  const { peerUrl } = await cluster.newMember();
+  const added = await keelson(m1, "ctl", "member", "add", "m2", "--learner", `--peer-urls=${peerUrl}`);
+  expect(await keelson(m1, "ctl", "member", "remove", /^Member +(\w+)/.exec(added)![1]!)).toContain(
+    "removed",
+  );
+  expect(await listed(m1)).toHaveLength(1);
 });
 
 test("a forced member that is removed and added again rejoins, although the flag is still set", async () => {

@@ -1,7 +1,7 @@
 /** An operator's command must neither split a managed cluster nor take its quorum. */
-import { afterEach, expect, test } from "bun:test";
+import { afterEach, expect, onTestFinished, test } from "bun:test";
 import { put } from "../tools/backups";
-import { type ClusterMember, listed } from "../tools/cluster";
+import { type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { isFullLevel } from "../tools/level";
 import {
   type ManagedCluster,
@@ -15,13 +15,14 @@ import {
   expectRefusedAfterLoss,
   makeLeader,
   removals,
+  staticRemoval,
   untilSafeToStop,
 } from "../tools/member-guard";
 import { until } from "../tools/until";
 import { SmallDisk } from "./disks";
 
 let cluster: ManagedCluster;
-afterEach(() => cluster.kill());
+afterEach(() => cluster?.kill());
 
 test("a forced recovery is refused while members that --peers does not list have a quorum", async () => {
   cluster = await startManagedCluster({ size: 3 });
@@ -65,6 +66,13 @@ test.each(removals.slice(0, isFullLevel ? undefined : 1))(
   },
 );
 
+test("without managed mode, such a follower does not count for member remove either", async () => {
+  const unmanaged = await startCluster({ size: 3 });
+  onTestFinished(() => unmanaged.kill());
+  await makeLeader(unmanaged, unmanaged.members[0]!);
+  await expectRefusedAfterLoss(unmanaged, staticRemoval);
+});
+
 test("a follower with a full disk cannot take the place of one with space", async () => {
   cluster = await newManagedCluster({ size: 3 });
   const [leader, full] = cluster.members as [ClusterMember, ClusterMember];
@@ -79,10 +87,8 @@ test("a follower with a full disk cannot take the place of one with space", asyn
       (await commandOn(leader, "status --safe-to-stop m3")).output.includes("m2 has a full disk"),
     );
     await untilSafeToStop(leader, "m2");
-    for (const { command, code, refusal, settleMs = 0 } of removals) {
-      await Bun.sleep(settleMs);
+    for (const { command, code, refusal } of removals)
       expect(await commandOn(leader, command)).toEqual({ code, output: expect.stringContaining(refusal) });
-    }
     expect(await listed(leader)).toHaveLength(3);
     await put(leader.clientUrl, "key", "m1 and m3 have space");
   } finally {

@@ -1,10 +1,9 @@
-/** Asks a managed cluster of m1, m2 and m3 to give up m3, in every way that an operator can. */
+/** Asks a cluster of m1, m2 and m3 to give up m3, in every way that an operator can. */
 import { expect } from "bun:test";
 import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { put } from "./backups";
-import { type ClusterMember, listed } from "./cluster";
-import type { ManagedCluster } from "./managed-cluster";
+import { type Cluster, type ClusterMember, listed } from "./cluster";
 import { keelsonCommand } from "./server";
 import { until } from "./until";
 
@@ -16,7 +15,7 @@ export async function commandOn({ clientUrl }: Pick<ClusterMember, "clientUrl">,
   return { code, output: out + error };
 }
 
-export async function makeLeader(cluster: ManagedCluster, member: ClusterMember): Promise<void> {
+export async function makeLeader(cluster: Cluster, member: ClusterMember): Promise<void> {
   await until(`${member.name} is the leader`, async () => {
     const leader = await cluster.leader();
     if (leader !== member) await commandOn(leader, `ctl move-leader ${member.name}`);
@@ -44,15 +43,23 @@ interface Removal {
   readonly settleMs?: number;
 }
 
+/** Only a cluster without managed mode lets etcd's removal reach the quorum guard. */
+export const staticRemoval: Removal = {
+  command: "ctl member remove m3",
+  code: 1,
+  refusal: "unhealthy cluster",
+  settleMs: 6_000,
+};
+
 export const removals: readonly Removal[] = [
   { command: "managed remove m3", code: 1, refusal: "would lose quorum" },
-  { command: "ctl member remove m3", code: 1, refusal: "unhealthy cluster", settleMs: 6_000 },
+  { command: "ctl member remove m3", code: 1, refusal: "would rejoin" },
   { command: "status --safe-to-stop m3", code: 1, refusal: "Not safe to stop m3" },
   { command: "scale 2 --timeout 3s", code: 3, refusal: "quorum" },
 ];
 
 /** m1 must be the leader, and no client may write. The command runs before m2 has noticed its loss, if it is fast enough. */
-export async function expectRefusedAfterLoss(cluster: ManagedCluster, removal: Removal): Promise<void> {
+export async function expectRefusedAfterLoss(cluster: Cluster, removal: Removal): Promise<void> {
   const { command, code, refusal, settleMs = 0 } = removal;
   const [leader, emptied] = cluster.members as [ClusterMember, ClusterMember];
   await Bun.sleep(settleMs);

@@ -257,6 +257,7 @@ const fixOfRefusal: Partial<Record<RefusalName, string>> = {
   standbyUsers: "Make the change on the source cluster.",
   olderMembers:
     "Complete the upgrade, remove any --hold-feature-level, and start or remove any unreachable members.",
+  wouldRejoin: "Use DELETE /managed/members/{name}, or for the pods of a StatefulSet, PUT /managed/size.",
   notManaged: "Restart the members with --peers, one at a time. Without managed mode, use /members.",
   responseTooLarge: "Split the request, set a limit on its reads, or do not request previous values.",
   responseExceedsMemory: "Split the request, set a limit on its reads, or do not request previous values.",

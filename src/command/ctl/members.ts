@@ -9,7 +9,7 @@ import { listOrNull } from "./go-json";
 import { parseInteger, quote } from "../framework/go-text";
 import { isSerializable } from "./keys";
 import { fieldLines } from "./printer";
-import { type Session, warn } from "./session";
+import type { Session } from "./session";
 import type { MembershipRequest } from "./membership-preview";
 
 /**
@@ -112,16 +112,7 @@ async function change(
   session.show({ message, simple: () => [changeLine(ID, words, message.header)] });
 }
 
-export async function remove(session: Session): Promise<void> {
-  const [text] = session.exactly(1, "member ID is not provided");
-  // Asked first, because the endpoint may be the member that is removed.
-  const warning = session.isLink
-    ? undefined
-    : await (await import("./managed-removal")).rejoinWarning(session, text);
-  await change(session, "memberRemove", "removed from");
-  if (warning !== undefined) warn(warning);
-}
-
+export const remove = (session: Session) => change(session, "memberRemove", "removed from");
 export const update = (session: Session) => change(session, "memberUpdate", "updated in");
 export const promote = (session: Session) => change(session, "memberPromote", "promoted in");
 

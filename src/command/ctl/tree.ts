@@ -91,7 +91,7 @@ const memberCommands: Commands = {
   },
   remove: {
     summary: "remove a member",
-    details: "Its ID is never reused. In managed mode, a running member rejoins with a new ID.",
+    details: 'Its ID is never reused. In managed mode, use "keelson managed remove" instead.',
     ...aMember,
     examples: ["% db-3 --dry-run", ...aMember.examples],
     flags: previewFlags,

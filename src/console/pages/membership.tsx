@@ -358,12 +358,7 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
         effect={
           <>
             {isManaged(view) ? (
-              <NoticeBox tone="warn" title={`The intended size remains ${view.managed!.size}`}>
-                <p>
-                  {`If ${name} is running or starts again, it rejoins with fresh data as long as the cluster is below its intended size. To shrink the cluster, `}
-                  <a href="/ui/members/scale">scale it</a> instead.
-                </p>
-              </NoticeBox>
+              <p>{`${name} will be removed, and its ID cannot be reused. The intended size remains ${view.managed!.size}.`}</p>
             ) : (
               <p>
                 {`${name} will be removed permanently: its process exits, and its ID and data directory cannot be reused.`}
@@ -406,11 +401,9 @@ const doRemoveMember: Action = {
       };
     }
     const command = memberCommand(request, "remove", shown);
-    const warning = services.managed.rejoinWarning(shown.id);
-    const rejoins = warning === undefined ? "" : ", but rejoins if it is running";
     const removal = create(MemberRemoveRequestSchema, { ID: idOf(shown) });
     const { members } = await services.cluster.memberRemove(removal);
-    return succeeded("/ui/members", `${name} was removed${rejoins}. ${votersNow(members)}`, command);
+    return succeeded("/ui/members", `${name} was removed. ${votersNow(members)}`, command);
   },
 };
 

@@ -4,11 +4,12 @@ import { refuse, succeeds } from "../../base/errors";
 import { namedMembersLevel } from "../../base/feature-level";
 import { hex16, noMember } from "../../base/ids";
 import { shellQuoted } from "../../base/text/shell-words";
-import { awaitedNames, type Facts, placesOf, surplusOf } from "../../member/managed/facts";
+import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { deploymentOf, hasPods } from "../deployment/advice";
 import { type ChangePlan, nameProblem, planChange, tasksOf } from "./change-plan";
+import { awaitFirstRecord } from "./first-record";
 import { newMembers } from "./machine-tasks";
 import type { Model, NewMembers } from "./new-members";
 import {
@@ -22,11 +23,9 @@ import {
   type ScalePlan,
   waitText,
 } from "./state";
-import { keepOutCommand, rejoinText } from "./rejoin";
 
 /** How long a read waits for the leader's confirmation. */
 const confirmMs = 1_500;
-const recordPollMs = 20;
 
 export interface ManagedReading extends ManagedState {
   readonly clusterId: string;
@@ -59,7 +58,7 @@ export class ManagedService {
   /** Answers without a quorum too, because the state then says what to do. */
   async read(): Promise<ManagedReading> {
     const { managed, clusterId } = this.member;
-    await this.#awaitFirstRecord();
+    await awaitFirstRecord(this.member);
     const [isCurrent, waiting] = await Promise.all([this.#confirm(), managed.waitingInCluster()]);
     // Once the cluster is managed, the flag holds nothing up.
     const warned = waiting.filter(({ reason }) => reason === "size-mismatch" && managed.record !== undefined);
@@ -98,16 +97,6 @@ export class ManagedService {
   nameOf(id: string): string | undefined {
     if (recordOf(this.member) === undefined) return undefined;
     return placesOf(this.#facts()).find(({ member }) => member && hex16(member.ID) === id)?.name || undefined;
-  }
-
-  /** For a removal by id, which leaves the member's place open. Undefined if the member has no place, or is leaving it. */
-  rejoinWarning(id: string): string | undefined {
-    const name = this.nameOf(id);
-    if (name === undefined || surplusOf(this.#facts()).some((place) => place.name === name)) return undefined;
-    const remedy = this.canChooseMembers
-      ? `To keep it out, run \`${keepOutCommand(name)}\`, or send DELETE /api/v1/managed/members/${encodeURIComponent(name)}.`
-      : "To shrink the cluster, scale it down instead.";
-    return `The cluster is in managed mode, so ${rejoinText(name)}. ${remedy}`;
   }
 
   nameProblem(name: string): string | undefined {
@@ -171,20 +160,10 @@ export class ManagedService {
 
   /** Resolves with whether the record is known to be current. */
   async #requireRecord(): Promise<boolean> {
-    await this.#awaitFirstRecord();
+    await awaitFirstRecord(this.member);
     const isCurrent = await this.#confirm();
     if (recordOf(this.member) !== undefined) return isCurrent;
     throw refuse(isCurrent || !this.member.managed.isEnabled ? "notManaged" : "noLeader");
-  }
-
-  /** A cluster that has just formed serves clients before its leader has created the record. It is managed already. */
-  async #awaitFirstRecord(): Promise<void> {
-    const member = this.member;
-    if (member.options.managed?.formed === undefined) return;
-    for (let waitedMs = 0; waitedMs < member.requestTimeoutMs; waitedMs += recordPollMs) {
-      if (member.managed.record !== undefined || member.view.leader === noMember || member.stopping) return;
-      await member.pause(recordPollMs);
-    }
   }
 
   /** Waits until this member has applied all that is committed. False if no quorum confirms that in time. */

@@ -25,9 +25,10 @@ import {
   type MemberUpdateResponse,
   MemberUpdateResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
+import { checkRemoval } from "../managed/removal-by-id";
 
 export class ClusterService {
-  constructor(private readonly member: MemberWith<"membership" | "requests" | "state">) {}
+  constructor(private readonly member: MemberWith<"cluster" | "membership" | "requests" | "state">) {}
 
   #header() {
     return this.member.headers.message(0);
@@ -63,6 +64,7 @@ export class ClusterService {
   }
 
   async memberRemove({ ID }: MemberRemoveRequest, call?: Call): Promise<MemberRemoveResponse> {
+    if (this.member.managed.isEnabled) await waitIn("consensus", call, checkRemoval(this.member, ID));
     const members = await waitIn("consensus", call, this.member.membership.remove(ID));
     return create(MemberRemoveResponseSchema, { header: this.#header(), members: [...members] });
   }

@@ -15,6 +15,7 @@ import type { MembershipChange } from "../../member/membership/membership-rules"
 import { noBody, peerMethod, rawBytes } from "../../member/requests/peer-method";
 import type { JobContext } from "../jobs";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
+import { insteadOfRemoval } from "../managed/removal-by-id";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { answerOf } from "../other-member";
 
@@ -227,6 +228,9 @@ export class Overview {
     const members = state.cluster.members();
     const found = previewOf(change, members, reachable, leader);
     const preview = { ...found, problems: [...found.problems, ...losses] };
+    const managed = change.kind === "remove" ? insteadOfRemoval(this.member, change.id) : undefined;
+    if (managed !== undefined)
+      return { ...preview, refusal: { error: refusals.wouldRejoin.text, instead: managed } };
     if (refusal === undefined) return preview;
     const instead = adviceFor(refusal, change.kind, members, reachable);
     return { ...preview, refusal: { error: refusals[refusal].text, instead } };

@@ -4,6 +4,8 @@ import { receiptsIntervalMs } from "../../../../src/member/membership/receipts";
 import type { ManagedJson } from "../../../../src/rest/operations/managed";
 import type { ClusterMember } from "../../../tools/cluster";
 import { readiness } from "../../../tools/managed-cluster";
+import { viaCommand, viaRest } from "../change";
+import { checkRefused } from "../checks/effects";
 import { pick, shuffled } from "../draw";
 import { discoveryOf } from "../members";
 import type { Action, World } from "../world";
@@ -57,14 +59,14 @@ export const wipeWhilePaused: Action = {
   },
 };
 
-/** A running member that is removed by hand rejoins with a fresh copy. */
+/** etcd's removal is refused, because the member would rejoin. */
 export const removeRunningMember: Action = {
   async run(world) {
-    const { members, operator } = world;
-    const member = anyToRepair(world);
+    const { members, operator, rng } = world;
+    const member = pick(rng, members.serving);
     const { id } = (await operator.listed()).find(({ name }) => name === member.name)!;
-    members.willBeRepaired(member);
-    await operator.remove(`/members/${id}`);
+    const removals = [viaRest("DELETE", `/members/${id}`), viaCommand(["ctl", "member", "remove", id])];
+    await checkRefused(world, "mistake has no effect", "removing a member by id", removals, /would rejoin/);
   },
 };
 
