@@ -28,8 +28,6 @@ x-member: &member
     - --listen-client-urls=https://0.0.0.0:2379
     - --listen-metrics-urls=http://0.0.0.0:2381
     # If all data volumes are lost, the members wait until you run: RESTORE_FROM=/var/backups/keelson docker compose up -d
-    # List the backup destinations of apply.yaml here, also those in S3.
-    - --prevent-empty-start=/var/backups/keelson
     - --restore-from=${RESTORE_FROM:-}
     # Encryption at rest. Set these in .env. Keys are file names in secrets/shared/; a KMS socket must be mounted.
     - --encryption-key-file=${ENCRYPTION_KEY:+/etc/keelson/secrets/shared/}${ENCRYPTION_KEY:-}
