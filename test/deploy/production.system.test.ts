@@ -12,7 +12,7 @@ import { alertRules } from "./monitoring/monitoring-files";
 test("the chart that keelson init writes renders with the manual's values", async () => {
   const cwd = scratchDir("production");
   writeFileSync(join(cwd, "values.yaml"), manualBlock("production values"));
-  const helm = `helm() { HOME=$PWD KUBECONFIG=none ${helmTool.ensure()} template "\${@:2}"; }`;
+  const helm = `helm() { HOME=$PWD KUBECONFIG=none ${helmTool.ensure()} template --set createSecrets=false "\${@:2}"; }`;
   const output = await runShell(`${helm}\n${manualBlock("production helm")}`, { cwd, path: manualPath() });
   for (const text of [
     "registry.example.com/keelson:",

@@ -69,6 +69,9 @@ protectedPrefixes: []
 #   requestsPerSecond: 200
 quotas: []
 
+# Set this to false for Argo CD and `helm template`. The chart then uses the Secrets that you have created from it in advance.
+createSecrets: true
+
 clusterSecret:
   # A Secret with the keys cluster-secret and admin-token, each of at least 32 characters. Default: generated.
   existingSecret: ""
@@ -88,6 +91,7 @@ backup:
   to: []
   schedule: 1h
   keep: last=3,hourly=24,daily=7,weekly=4
+  # How often the log is archived, or off.
   logInterval: 1m
   maxAge: auto
   # age public keys for backup encryption. [none] disables encryption; an empty list keeps the current setting.

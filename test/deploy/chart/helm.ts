@@ -29,16 +29,24 @@ export function helm(args: readonly string[], values?: object, kubeconfig?: stri
   });
 }
 
-/** The objects of the release "db" in the namespace "apps". */
-export async function render(values: object): Promise<KubeObject[]> {
-  const text = await helm(["template", "db", chartDir, "--namespace=apps"], values);
+/** Without a cluster, the chart renders only if it has no secret to generate. */
+export const withoutSecrets = { createSecrets: false };
+
+export function objectsIn(text: string): KubeObject[] {
   return parseAllDocuments(text).flatMap((document) => {
     if (document.errors.length > 0) throw document.errors[0];
     return (document.toJS() as KubeObject | null) ?? [];
   });
 }
 
+/** The objects of the release "db" in the namespace "apps". It has no Secrets, unless `values` ask for them. */
+export async function render(values: object): Promise<KubeObject[]> {
+  const args = ["template", "db", chartDir, "--namespace=apps"];
+  return objectsIn(await helm(args, { ...withoutSecrets, ...values }));
+}
+
 /** The warnings in the notes that an installation prints. */
 export async function warningsOf(values: object): Promise<string[]> {
-  return (await helm(["install", "db", chartDir, "--dry-run=client"], values)).match(/^WARNING: .*/gm) ?? [];
+  const notes = await helm(["install", "db", chartDir, "--dry-run=client"], { ...withoutSecrets, ...values });
+  return notes.match(/^WARNING: .*/gm) ?? [];
 }

@@ -1,13 +1,12 @@
 /** The chart without a cluster. `scenario.system.test.ts` has the API server validate the same variants. */
 import { expect, test } from "bun:test";
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parse } from "yaml";
 import { version } from "../../../package.json";
 import { manualBlock, pageText } from "../../tools/manual";
 import type { DataObject, KubeObject, Pod } from "../kubernetes/objects";
-import { chartDir, helm, render } from "./helm";
+import { chartDir, helm, render, withoutSecrets } from "./helm";
 import { variants } from "./variants";
 
 const chartFile = (name: string) =>
@@ -74,22 +73,60 @@ test("issuers are passed to the apply file, and only members that need it get a 
   expect(JSON.stringify(await render({ auth: { issuers: [corp] } }))).not.toContain(mounted);
 });
 
-test("peers and clients have separate CAs, and the certificates cover any number of pods", async () => {
-  const objects = await render({});
-  const certificate = (suffix: string, key: string) =>
-    new X509Certificate(Buffer.from(find<DataObject>(objects, "Secret", suffix).data![key]!, "base64"));
-  const [server, peer] = [certificate("keelson-tls", "tls.crt"), certificate("peer-tls", "tls.crt")];
-  const peerCa = certificate("peer-tls", "ca.crt").publicKey;
-  expect([peer.verify(peerCa), server.verify(peerCa)]).toEqual([true, false]);
-  for (const one of [server, peer])
-    expect(one.checkHost("db-keelson-14.db-keelson-headless.apps.svc.cluster.local")).toBeDefined();
-  expect(server.checkHost("db-keelson.apps.svc")).toBeDefined();
-  expect(JSON.stringify(podOf(objects, "StatefulSet"))).not.toContain('-ca"');
+const existing = {
+  createSecrets: true,
+  clusterSecret: { existingSecret: "cluster" },
+  auth: { existingSecret: "root" },
+  tls: { existingSecret: "server", peerExistingSecret: "peer" },
+};
+
+test.each([
+  ["cluster", { clusterSecret: {} }],
+  ["users", { auth: {} }],
+  ["users", { auth: { existingSecret: "root", users: [{ name: "web" }] } }],
+  ["ca", { tls: { peerExistingSecret: "peer" } }],
+  ["peer-ca", { tls: { existingSecret: "server" } }],
+])("without a cluster, the Secret %s is not generated: %j", async (suffix, values) => {
+  await expect(render({ ...existing, ...values })).rejects.toThrow(
+    `cannot generate the Secret db-keelson-${suffix} without access to the cluster`,
+  );
+});
+
+test.each([
+  [{ auth: { users: [{ name: "web" }] } }],
+  [existing],
+  [{ ...existing, tls: { certManager: { enabled: true } } }],
+])("without a cluster, %j always renders the same objects, and no Secret", async (values) => {
+  const objects = await render(values);
+  expect(await render(values)).toEqual(objects);
+  expect(find(objects, "Secret")).toBeUndefined();
+});
+
+test.each([
+  [{ to: ["s3://a", "s3://b"] }, ["--prevent-empty-start=s3://a,s3://b"]],
+  [{ to: ["s3://a"], preventEmptyStart: false }, ["--prevent-empty-start="]],
+  [{ preventEmptyStart: false }, ["--prevent-empty-start="]],
+  [{}, []],
+])("with the backup values %j, members get %j", async (backup, flags) => {
+  const { args } = podOf(await render({ backup }), "StatefulSet").spec.containers[0]!;
+  expect(args!.filter((word) => word.startsWith("--prevent-empty-start"))).toEqual(flags);
+});
+
+// Helm reads an unquoted off as false.
+test.each([
+  [{}, { schedule: "1h", logInterval: "1m" }],
+  [{ logInterval: "off" }, { logInterval: "off" }],
+  [{ logInterval: false }, { logInterval: "off" }],
+  [{ logInterval: null }, { logInterval: "off" }],
+  [{ schedule: false }, { schedule: "off" }],
+])("with the backup values %j, the apply file has %j", async (values, backup) => {
+  const objects = await render({ backup: { to: ["s3://a"], ...values } });
+  expect(parse(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]!)).toMatchObject({ backup });
 });
 
 test("cert-manager never issues peer certificates from the clients' issuer", async () => {
   const issuerRef = { kind: "ClusterIssuer", name: "company" };
-  const objects = await render({ tls: { certManager: { enabled: true, issuerRef } } });
+  const objects = await render({ ...existing, tls: { certManager: { enabled: true, issuerRef } } });
   expect(find(objects, "Certificate", "keelson-tls").spec).toMatchObject({
     issuerRef,
     secretName: "db-keelson-tls",
@@ -103,9 +140,10 @@ test("cert-manager never issues peer certificates from the clients' issuer", asy
 });
 
 test("with existing Secrets nothing is random, and the size and restoreFrom are not in the pod template", async () => {
-  const first = await render(variants.everything);
+  const first = await render({ ...variants.everything, createSecrets: true });
   const second = await render({
     ...variants.everything,
+    createSecrets: true,
     replicas: 3,
     restorePoint: { series: "0123abcd", toRevision: 1_000_000_007 },
   });
@@ -156,10 +194,10 @@ test("a standby's flags name files of optional Secrets, and it may connect to an
 // `standby.ts` runs both blocks in a cluster.
 test("the manual's standby needs no password, and its promotion names the StatefulSet", async () => {
   const values = parse(manualBlock("helm standby values")) as object;
-  const text = await helm(
-    ["template", "keelson", chartDir, "--show-only=templates/statefulset.yaml"],
-    values,
-  );
+  const text = await helm(["template", "keelson", chartDir, "--show-only=templates/statefulset.yaml"], {
+    ...withoutSecrets,
+    ...values,
+  });
   expect(text.match(/(?<=--standby-)[\w-]+/g)).toEqual(["of", "cacert", "cert", "key"]);
   expect(manualBlock("helm standby promotion")).toContain(
     ` statefulset/${(parse(text) as KubeObject).metadata.name} `,
@@ -213,6 +251,8 @@ test.each([
   [{ auth: { enabled: false, users: [{ name: "a" }] } }, "require auth.enabled=true"],
   [{ auth: { users: [{ name: "root" }] } }, 'user "root" is defined twice'],
   [{ auth: { users: [{ name: "a", roles: ["b"] }] } }, 'user "a" has the unknown role "b"'],
+  [{ auth: { rootPassword: "a" } }, "would have no effect with createSecrets=false"],
+  [{ backup: { logInterval: true } }, "/backup/logInterval"],
   [{ auth: { rootPassword: "a", existingSecret: "b" } }, 'user "root" has several password sources'],
   [{ auth: { users: [{ name: "a:b" }, { name: "a_b" }] } }, "would share the key a_b-password"],
   [{ extraEnv: [{ name: "ETCD_CLIENT_CERT_AUTH", value: "true" }] }, "would not protect the port"],

@@ -42,7 +42,11 @@ export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): 
     writer = new Writer(() => release.client("root"));
     await moreWrites();
 
+    const secrets = () =>
+      ["cluster", "users", "ca", "tls", "peer-ca", "peer-tls"].map((one) => release.secret(one));
+    const before = secrets();
     await release.helm(["upgrade", "db", chartDir, "--wait"], { ...values, holdFeatureLevel: featureLevel });
+    expect(secrets()).toEqual(before);
     await eventually(async () => {
       const holds = (await status()).conditions!.filter(({ name }) => name === "feature-level");
       expect(holds.map(({ text }) => text)).toEqual(

@@ -7,7 +7,7 @@ import schema from "../../../src/deploy/helm/values.schema.json";
 import { runToEnd } from "../../tools/install";
 import { ensureReleased } from "../../tools/released";
 import { scratchDir } from "../../tools/server";
-import { chartDir, helm, render, warningsOf } from "./helm";
+import { chartDir, helm, render, warningsOf, withoutSecrets } from "./helm";
 
 interface Node {
   readonly $ref?: string;
@@ -41,6 +41,8 @@ const samples: Values = {
   "encryption.oldKmsEndpoint": "unix:///@x",
   "backup.to": ["s3://x"],
   "backup.recipients": ["none"],
+  "backup.schedule": "x",
+  "backup.logInterval": "x",
   restoreFrom: "s3://x",
   "restorePoint.series": "0123abcd",
   "restorePoint.toRevision": 2,
@@ -110,21 +112,25 @@ function manifests(values: Values): Promise<string> {
   return rendered.get(key)!;
 }
 
-test.each([...changes(schema, [], fixed, merged(defaults, fixed))])(
-  "%s is used, rejected or named in a warning",
-  async (name, base, change) => {
-    // This one only matters together with a destination, where it is on by default.
-    const others = name === "backup.preventEmptyStart" ? merged(base, { backup: { to: ["s3://x"] } }) : base;
-    const outcome = await manifests(merged(others, change)).catch(String);
-    if (outcome === (await manifests(others)))
-      expect((await warningsOf(merged(others, change))).join()).toContain(name.split(".").at(-1)!);
-    // A rejection counts only if it is one of the chart's own explanations.
-    if (!outcome.startsWith("Error")) return;
-    expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
-    for (const chart of releasedCharts)
-      await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
-  },
-);
+/** Other values without which a change cannot be rendered, or does not matter. */
+const prerequisites: Readonly<Record<string, Values>> = {
+  "tls.certManager.enabled": withoutSecrets,
+};
+
+// The effect of createSecrets shows only with a cluster; see secrets.system.test.ts.
+test.each(
+  [...changes(schema, [], fixed, merged(defaults, fixed))].filter(([name]) => name !== "createSecrets"),
+)("%s is used, rejected or named in a warning", async (name, base, change) => {
+  const others = merged(base, prerequisites[name] ?? {});
+  const outcome = await manifests(merged(others, change)).catch(String);
+  if (outcome === (await manifests(others)))
+    expect((await warningsOf(merged(others, change))).join()).toContain(name.split(".").at(-1)!);
+  // A rejection counts only if it is one of the chart's own explanations.
+  if (!outcome.startsWith("Error")) return;
+  expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
+  for (const chart of releasedCharts)
+    await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
+});
 
 const variable = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
 
@@ -151,7 +157,7 @@ test.each([
 ])("%j, which 0.3.0 accepted, is a warning", async (values, text) => {
   await helm(["template", "db", releasedCharts[0]!], values);
   expect((await warningsOf(values)).join()).toContain(text);
-  expect(await manifests(values)).not.toContain("ignored");
+  expect(await manifests({ ...withoutSecrets, ...values })).not.toContain("ignored");
 });
 
 test.each([
@@ -159,7 +165,7 @@ test.each([
   variable("KEELSON_LISTEN_METRICS_URLS", "http://127.0.0.1:2381"),
   { tls: { clientCertAuth: true }, ...variable("KEELSON_HTTP_CLIENT_CERT_AUTH", "true") },
 ])("%j is rejected, because the port would lack the requested protection", async (values) => {
-  await expect(manifests(values)).rejects.toThrow("would not protect the port");
+  await expect(render(values)).rejects.toThrow("would not protect the port");
 });
 
 test("the default values get only the warning about backups", async () => {
@@ -194,6 +200,7 @@ test('"-", "enabled: false" and templates have their usual meaning, but not in p
     securityContext: { enabled: true },
     commonLabels: { team: "{{ .Release.Name }}" },
     podAnnotations: { vault, name: '{{ include "keelson.fullname" . }}' },
+    createSecrets: true,
     auth: { users: [{ name: "a", password: "{{ .Release.Name }}" }] },
   };
   const text = JSON.stringify(await render(merged(fixed, values)));
@@ -221,7 +228,8 @@ test("an init container changes the volume's owner to the member's user, before 
 });
 
 test("a user name may contain a colon, and every port of a Service has an appProtocol", async () => {
-  const objects = await render(merged(fixed, { auth: { users: [{ name: "system:apiserver" }] } }));
+  const users = [{ name: "system:apiserver", password: "a" }];
+  const objects = await render(merged(fixed, { createSecrets: true, auth: { users } }));
   const text = JSON.stringify(objects);
   expect(text).toContain(
     "name: system:apiserver\\n  passwordFile: /etc/keelson/secrets/system_apiserver-password",

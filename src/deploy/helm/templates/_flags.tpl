@@ -26,7 +26,10 @@
 {{- if include "keelson.applyFile" . }}
 - --apply-file=/etc/keelson/config/apply.yaml
 {{- end }}
-{{- if and $v.backup.to $v.backup.preventEmptyStart }}
+{{- /* Without the flag, a member would check the destinations of the apply file. */}}
+{{- if eq (toJson $v.backup.preventEmptyStart) "false" }}
+- --prevent-empty-start=
+{{- else if $v.backup.to }}
 - {{ print "--prevent-empty-start=" (join "," $v.backup.to) | quote }}
 {{- end }}
 {{- if $v.encryption.existingSecret }}

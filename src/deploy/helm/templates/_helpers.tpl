@@ -118,7 +118,11 @@ securityContext:
   {{- $_ := set $file "quotas" . -}}
 {{- end -}}
 {{- if .Values.backup.to -}}
-  {{- $_ := set $file "backup" (pick .Values.backup "to" "schedule" "keep" "logInterval" "maxAge") -}}
+  {{- $backup := pick .Values.backup "to" "schedule" "keep" "maxAge" -}}
+  {{- /* Helm reads an unquoted off as false. Without logInterval, a member would archive the log. */ -}}
+  {{- if kindIs "bool" $backup.schedule }}{{ $_ := set $backup "schedule" "off" }}{{ end -}}
+  {{- $_ := set $backup "logInterval" (.Values.backup.logInterval | default "off") -}}
+  {{- $_ := set $file "backup" $backup -}}
 {{- end -}}
 {{- with $file }}{{ toYaml . }}{{ end -}}
 {{- end }}

@@ -18,6 +18,36 @@
 {{ (lookup "v1" "Secret" $.Release.Namespace $name).data | default dict | toYaml }}
 {{- end }}
 
+{{/* Not empty if the chart renders its Secrets. `helm upgrade --reuse-values` does not add the defaults of newer values. */}}
+{{- define "keelson.createsSecrets" -}}
+{{ if ne (toJson .Values.createSecrets) "false" }}true{{ end }}
+{{- end }}
+
+{{/*
+Takes (list $ SUFFIX), and must precede whatever generates a secret. Without access to the cluster, `lookup` finds nothing,
+so a Secret that is in use would look missing. A list tells the two cases apart: the cluster answers with one even if it
+is empty or the namespace does not exist yet, and Helm itself needs the permission to list Secrets.
+*/}}
+{{- define "keelson.requireCluster" -}}
+{{- $ := first . -}}
+{{- if not (hasKey $.Values "_seesCluster") -}}
+  {{- $_ := set $.Values "_seesCluster" (lookup "v1" "Secret" $.Release.Namespace "" | empty | not) -}}
+{{- end -}}
+{{- if not $.Values._seesCluster -}}
+  {{- fail (printf "cannot generate the Secret %s%s without access to the cluster, because it may be in use. For a preview, pass --dry-run=server. With Argo CD or helm template, first create the Secrets, which keeps their current values and protects them from pruning: `helm template %s CHART -n %s -f VALUES --set createSecrets=true --dry-run=server --is-upgrade -s templates/secrets.yaml | kubectl apply -f -`. Then set createSecrets=false" (include "keelson.fullname" $) (last .) $.Release.Name $.Release.Namespace) -}}
+{{- end -}}
+{{- end }}
+
+{{/* Takes (list $ SUFFIX KEY LENGTH). The base64 value of this key in the cluster, or else a random one. */}}
+{{- define "keelson.keptValue" -}}
+{{- with get (include "keelson.liveSecret" (slice . 0 2) | fromYaml) (index . 2) -}}
+  {{ . }}
+{{- else -}}
+  {{- include "keelson.requireCluster" (slice . 0 2) -}}
+  {{ randAlphaNum (last .) | b64enc }}
+{{- end -}}
+{{- end }}
+
 {{- define "keelson.clusterSecretName" -}}
 {{ .Values.clusterSecret.existingSecret | default (printf "%s-cluster" (include "keelson.fullname" .)) }}
 {{- end }}
@@ -36,9 +66,9 @@
   {{- $live := include "keelson.liveSecret" (list . "-users") | fromYaml -}}
   {{- $data := dict -}}
   {{- range include "keelson.users" . | fromYamlArray -}}
-    {{- if not (or .existingSecret .noPassword) -}}
+    {{- if and (include "keelson.createsSecrets" $) (not (or .existingSecret .noPassword)) -}}
       {{- $key := include "keelson.passwordKey" .name -}}
-      {{- $_ := set $data $key (.password | default "" | b64enc | default (get $live $key) | default (randAlphaNum 32 | b64enc)) -}}
+      {{- $_ := set $data $key (or (.password | default "" | b64enc) (include "keelson.keptValue" (list $ "-users" $key 32))) -}}
       {{- /* Anyone who can read pods sees the checksum, and could test guesses against it without a salt. */ -}}
       {{- $_ := set $data "checksum-salt" (get $live "checksum-salt" | default (randAlphaNum 32 | b64enc)) -}}
     {{- end -}}
@@ -78,6 +108,9 @@ metadata:
   {{- include "keelson.metadata" (slice . 0 2) | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep
+    {{- /* With createSecrets=false, Argo CD finds the release's labels on a Secret that the chart does not render. */}}
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 type: {{ index . 2 }}
 data:
   {{- index . 3 | toYaml | nindent 2 }}

@@ -7,9 +7,7 @@
 {{- $infix := $isPeer | ternary "-peer" "" }}
 {{- $caSuffix := printf "%s-ca" $infix }}
 {{- $suffix := printf "%s-tls" $infix }}
-{{- if and $tls.enabled (not ($isPeer | ternary $tls.peerExistingSecret $tls.existingSecret)) }}
-{{- if $tls.certManager.enabled }}
-
+{{- if and $tls.enabled $tls.certManager.enabled (not ($isPeer | ternary $tls.peerExistingSecret $tls.existingSecret)) }}
 {{- $issuerRef := $tls.certManager.issuerRef }}
 {{- if or $isPeer (not $issuerRef) }}
 {{- $issuerRef = dict "kind" "Issuer" "name" (print $name $caSuffix) }}
@@ -55,26 +53,5 @@ spec:
   usages: [digital signature, server auth, client auth]
   privateKey: { algorithm: ECDSA, size: 256 }
   issuerRef: {{ toJson $issuerRef }}
-
-{{- else }}
-
-{{- $days := 3650 }}
-{{- $caData := include "keelson.liveSecret" (list $ $caSuffix) | fromYaml }}
-{{- if not $caData }}
-{{- $ca := genCA (print $name $caSuffix) $days }}
-{{- $caData = dict "tls.crt" (b64enc $ca.Cert) "tls.key" (b64enc $ca.Key) }}
-{{- end }}
-{{- $caCert := get $caData "tls.crt" }}
-{{- $data := include "keelson.liveSecret" (list $ $suffix) | fromYaml }}
-{{- $namesText := toJson $names | b64enc }}
-{{- if or (ne (get $data "names") $namesText) (ne (get $data "ca.crt") $caCert) }}
-{{- $ca := buildCustomCert $caCert (get $caData "tls.key") }}
-{{- $issued := genSignedCert (printf "%s-%s" $name $use) $names.ipAddresses $names.dnsNames $days $ca }}
-{{- $data = dict "tls.crt" (b64enc $issued.Cert) "tls.key" (b64enc $issued.Key) "ca.crt" $caCert "names" $namesText }}
-{{- end }}
-{{- include "keelson.keptSecret" (list $ $caSuffix "kubernetes.io/tls" $caData) }}
-{{- include "keelson.keptSecret" (list $ $suffix "kubernetes.io/tls" $data) }}
-
-{{- end }}
 {{- end }}
 {{- end }}

@@ -45,6 +45,9 @@
 {{- if gt (list .password .existingSecret .noPassword | compact | len) 1 }}
 {{- fail (printf "auth: user %q has several password sources; set only one of a password, existingSecret and noPassword" .name) }}
 {{- end }}
+{{- if and .password (not (include "keelson.createsSecrets" $)) }}
+{{- fail (printf "auth: the password of user %q would have no effect with createSecrets=false; remove it, or use existingSecret" .name) }}
+{{- end }}
 {{- range .roles }}
 {{- if not (has . $roles) }}
 {{- fail (printf "auth.users: user %q has the unknown role %q; add it to auth.roles" $user.name .) }}
