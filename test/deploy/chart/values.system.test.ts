@@ -118,18 +118,21 @@ const prerequisites: Readonly<Record<string, Values>> = {
 };
 
 // The effect of createSecrets shows only with a cluster; see secrets.system.test.ts.
-test.each(
-  [...changes(schema, [], fixed, merged(defaults, fixed))].filter(([name]) => name !== "createSecrets"),
-)("%s is used, rejected or named in a warning", async (name, base, change) => {
+const allChanges = [...changes(schema, [], fixed, merged(defaults, fixed))].filter(
+  ([name]) => name !== "createSecrets",
+);
+
+test.each(allChanges)("%s is used, rejected or named in a warning", async (name, base, change) => {
   const others = merged(base, prerequisites[name] ?? {});
   const outcome = await manifests(merged(others, change)).catch(String);
   if (outcome === (await manifests(others)))
     expect((await warningsOf(merged(others, change))).join()).toContain(name.split(".").at(-1)!);
   // A rejection counts only if it is one of the chart's own explanations.
-  if (!outcome.startsWith("Error")) return;
-  expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
-  for (const chart of releasedCharts)
-    await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
+  if (outcome.startsWith("Error")) {
+    expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
+    for (const chart of releasedCharts)
+      await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
+  }
 });
 
 const variable = (name: string, value: string) => ({ extraEnv: [{ name, value }] });
