@@ -558,20 +558,20 @@ variationInCi(
     const byManual = (mark: string) => manualBlock(mark).replace("--install", "--install -y --force");
     const expectLevel = (level: number) =>
       machine.untilSucceeds(`keelson status | grep 'feature level ${level}'`);
-    copyFileSync(ensureReleased("0.7.0"), join(machine.home, "keelson-0.7.0"));
+    copyFileSync(ensureReleased("0.8.0"), join(machine.home, "keelson-0.8.0"));
     await succeeds(
       machine,
-      `cp /usr/local/bin/keelson .; ${forced.replace("keelson", "./keelson-0.7.0")} -- --name db`,
+      `cp /usr/local/bin/keelson .; ${forced.replace("keelson", "./keelson-0.8.0")} -- --name db`,
     );
     await succeeds(
       machine,
       `${byManual("upgrade: hold")}\ncmp keelson /usr/local/bin/keelson; keelson ctl put greeting hello`,
     );
-    await succeeds(machine, `${byManual("upgrade: roll back")}\ncmp keelson-0.7.0 /usr/local/bin/keelson`);
+    await succeeds(machine, `${byManual("upgrade: roll back")}\ncmp keelson-0.8.0 /usr/local/bin/keelson`);
     expect(await machine.run("keelson ctl get greeting")).toBe("greeting\nhello\n");
     // The older installer has kept the variable.
     await succeeds(machine, forced.replace("keelson", "./keelson"));
-    await machine.untilSucceeds("keelson status | grep 'Holding the feature level at 8'");
+    await machine.untilSucceeds("keelson status | grep 'Holding the feature level at 9'");
     await succeeds(machine, byManual("upgrade: finish"));
     await expectLevel(newestLevel);
   },
