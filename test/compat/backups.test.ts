@@ -15,6 +15,7 @@ import {
   setSchedule,
   untilArchived,
   untilBackedUp,
+  untilPaused,
   untilEachDestination,
 } from "../tools/backups";
 import { startCluster } from "../tools/cluster";
@@ -136,6 +137,8 @@ describe("three members that are killed and wiped", () => {
       expect(await everything()).toEqual(before);
 
       // The restored cluster goes on in a series of its own, and loses its leader twice.
+      await untilPaused(url);
+      expect((await setSchedule(url, { when: "1h", to: [bucket] })).status).toBe(200);
       await untilBackedUp(url);
       const periodMs = 2_000;
       expect((await setSchedule(url, { when: "2s", to: [bucket], keep: "100" })).status).toBe(200);
@@ -255,6 +258,7 @@ test("wrong credentials raise the alarm, which clears without a restart once the
     flags: [
       "--backup-schedule=1h",
       "--backup-to=s3://backups/alarm",
+      "--prevent-empty-start=",
       `--s3-endpoint=${s3.access.endpoint}`,
       `--s3-credentials-file=${file}`,
     ],

@@ -66,7 +66,10 @@ function keelson(line: string, ...more: string[]) {
 async function ok(line: string, ...more: string[]): Promise<string> {
   const { code, out, error } = await keelson(line, ...more);
   // On a slow machine, a job takes long enough to print its progress.
-  expect([code, error.replaceAll(/^\d+ %.*\n/gm, "")]).toEqual([0, ""]);
+  const others = error.replaceAll(/^\d+ %.*\n/gm, "");
+  // No flag of this member names a destination.
+  const unguarded = line.startsWith("backup schedule set") ? /^warning: After a total loss.*\n$/ : /^$/;
+  expect([code, others]).toEqual([0, expect.stringMatching(unguarded)]);
   return out;
 }
 

@@ -26,7 +26,8 @@ async function withMember<Result>(
 
 test("the restored state is not taken for that of a time between the backup and the recovery", async () => {
   const folder = scratchDir("recovered-times");
-  const before = await withMember(["--backup-schedule=@yearly", `--backup-to=${folder}`], async (api) => {
+  const flags = ["--backup-schedule=@yearly", `--backup-to=${folder}`, "--backup-log-interval=off"];
+  const before = await withMember(flags, async (api) => {
     await api.put({ key: "restored" });
     await api.run("/backups");
     await api.put({ key: "lost" });
@@ -58,7 +59,10 @@ test.each([
     const listing = (recipients: string[]): string => {
       writeFileSync(
         file,
-        JSON.stringify({ protectedPrefixes, backup: { schedule: "@yearly", to: [to], recipients } }),
+        JSON.stringify({
+          protectedPrefixes,
+          backup: { schedule: "@yearly", to: [to], logInterval: "1s", recipients },
+        }),
       );
       return `--apply-file=${file}`;
     };
