@@ -83,6 +83,7 @@ const existing = {
 test.each([
   ["cluster", { clusterSecret: {} }],
   ["users", { auth: {} }],
+  ["users", { auth: { rootPassword: "a given password" } }],
   ["users", { auth: { existingSecret: "root", users: [{ name: "web" }] } }],
   ["ca", { tls: { peerExistingSecret: "peer" } }],
   ["peer-ca", { tls: { existingSecret: "server" } }],

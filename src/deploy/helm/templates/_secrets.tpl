@@ -63,14 +63,13 @@ is empty or the namespace does not exist yet, and Helm itself needs the permissi
 {{/* The base64 data of the Secret with the passwords. It is cached, because the StatefulSet needs its checksum. */}}
 {{- define "keelson.passwords" -}}
 {{- if not (hasKey .Values "_passwords") -}}
-  {{- $live := include "keelson.liveSecret" (list . "-users") | fromYaml -}}
   {{- $data := dict -}}
   {{- range include "keelson.users" . | fromYamlArray -}}
     {{- if and (include "keelson.createsSecrets" $) (not (or .existingSecret .noPassword)) -}}
       {{- $key := include "keelson.passwordKey" .name -}}
       {{- $_ := set $data $key (or (.password | default "" | b64enc) (include "keelson.keptValue" (list $ "-users" $key 32))) -}}
       {{- /* Anyone who can read pods sees the checksum, and could test guesses against it without a salt. */ -}}
-      {{- $_ := set $data "checksum-salt" (get $live "checksum-salt" | default (randAlphaNum 32 | b64enc)) -}}
+      {{- $_ := set $data "checksum-salt" (include "keelson.keptValue" (list $ "-users" "checksum-salt" 32)) -}}
     {{- end -}}
   {{- end -}}
   {{- $_ := set .Values "_passwords" $data -}}
