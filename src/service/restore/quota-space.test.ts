@@ -15,3 +15,15 @@ test("transactions in flight count against the free space", async () => {
   expect(results.map(({ status }) => status)).toEqual(["fulfilled", "fulfilled", "rejected"]);
   expect(await commit(txn)).toBe(true);
 });
+
+test("deletes leave only a twentieth of the quota free", async () => {
+  const txn = txnOf([{ key: Buffer.from("k"), value: undefined, base: 1n }]);
+  const commitWith = (freeBytes: number) =>
+    checkingSpace(
+      async () => true,
+      () => ({ quotaBytes: 10_000, freeBytes }),
+      () => true,
+    )(txn);
+  expect(await commitWith(1_000)).toBe(true);
+  await expect(commitWith(600)).rejects.toThrow("increase --quota-backend-bytes");
+});

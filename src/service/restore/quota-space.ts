@@ -60,7 +60,7 @@ export function checkingSpace(
     const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
-      if (needsCheck(bytes)) requireSpace(inFlightBytes, await space());
+      if (needsCheck(bytes)) requireSpace(txn, inFlightBytes, await space());
       return await commit(txn);
     } finally {
       inFlightBytes -= bytes;
@@ -68,8 +68,12 @@ export function checkingSpace(
   };
 }
 
-function requireSpace(batchBytes: number, space: Space | undefined): void {
-  if (space === undefined || batchBytes <= usableBytesOf(space)) return;
+function requireSpace({ success }: TxnRequest, batchBytes: number, space: Space | undefined): void {
+  if (space === undefined) return;
+  // Deleting is how a full store gets space back, so it leaves only the smaller reserve.
+  const onlyDeletes = success.every(({ request }) => request.case !== "requestPut");
+  const usableBytes = onlyDeletes ? space.freeBytes - reservedShare * space.quotaBytes : usableBytesOf(space);
+  if (batchBytes <= usableBytes) return;
   throw new StoreError(
     GrpcCode.resourceExhausted,
     `only ${sizeText(space.freeBytes)} of the database quota is free, and other clients need it; increase --quota-backend-bytes first`,
