@@ -149,9 +149,8 @@ test("an encrypted backup asks for --identity, and an inexact source is marked e
   const identity = generateIdentity();
   writeFileSync(keyFile, identity.text, { mode: 0o600 });
   await put("app/a");
-  await ok(
-    `backup schedule set --when daily --to ${destination} --recipient ${identity.recipient} --log-interval off`,
-  );
+  const schedule = `--when daily --to ${destination} --recipient ${identity.recipient} --log-interval off`;
+  expect(await keelson(`backup schedule set ${schedule}`)).toMatchObject({ code: 0 });
   await ok("backup now");
   await remove("app/");
   await put("later", "latest");

@@ -5,6 +5,7 @@
 import { refusals, StoreError } from "../../base/errors";
 import { namedMembersLevel } from "../../base/feature-level";
 import type { MemberId } from "../../base/ids";
+import { keepData } from "../../base/text/keep-data";
 import { shellQuoted } from "../../base/text/shell-words";
 import { placesOf, surplusOf } from "../../member/managed/facts";
 import type { MemberWith } from "../../member/member";
@@ -37,7 +38,7 @@ export function insteadOfRemoval(host: MemberWith<"managed" | "state">, id: Memb
   if (!name || places.filter((place) => place.name === name).length > 1) return undefined;
   if (surplusOf(facts).some((place) => place.name === name)) return undefined;
   return [
-    `To repair ${name}, restart it with an empty data directory.`,
+    `To repair ${name}, restart it with an empty data directory. ${keepData}.`,
     ...(isOutsideKubernetes === false
       ? ["To shrink a StatefulSet, use keelson scale, or with Helm, lower replicas."]
       : []),
