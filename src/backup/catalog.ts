@@ -62,6 +62,11 @@ export class Catalog {
     return { backups: backups.sort((a, b) => b.takenAtMs - a.takenAtMs), segments, problems, orphans };
   }
 
+  /** The backups of all series. Unlike {@link contents}, this lists no log. */
+  async backups(): Promise<readonly Backup[]> {
+    return (await this.#read(undefined)).backups;
+  }
+
   /** The series that have a manifest or a snapshot here. */
   async presentSeries(): Promise<Set<string>> {
     return new Set((await this.store.list("")).flatMap((file) => parseFileName(file)?.series ?? []));

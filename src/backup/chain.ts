@@ -5,6 +5,8 @@ import { type Ancestor, mergeAncestors } from "../state/lineage";
 import { BackupError } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
 import type { Backup } from "./manifest";
+import { readLeases } from "./series-lease";
+import type { Store } from "../destination/store";
 import { parseFileName } from "../destination/destination";
 
 const listedSeriesMax = 8;
@@ -17,6 +19,8 @@ export interface SeriesEnd {
   readonly index: LogIndex;
   readonly revision: Revision;
   readonly atMs: number;
+  /** When its lease was last renewed. See {@link withLeases}. */
+  readonly renewedAtMs?: number | undefined;
 }
 
 /** `orphans` are the readable manifests whose snapshot is missing. */
@@ -44,15 +48,28 @@ export function seriesEnds(contents: Contents, orphans: readonly Backup[] = []):
 export async function withEnds(ancestors: readonly Ancestor[], catalog: Catalog): Promise<Ancestor[]> {
   if (ancestors.every(({ endIndex }) => endIndex !== undefined)) return [...ancestors];
   const ends = seriesEnds(await catalog.contents());
-  return ancestors.map(({ series, endIndex }) => ({
-    series,
-    endIndex: endIndex ?? ends.find((end) => end.series === series)?.index ?? 0,
+  return ancestors.map((one) => ({
+    ...one,
+    endIndex: one.endIndex ?? ends.find((end) => end.series === one.series)?.index ?? 0,
   }));
 }
 
-/** A series that was written to after its descendant had started is a branch of its own, and is not superseded. */
+/** Fills in when the lease of each series was last renewed, unless that is known. */
+export async function withLeases<One extends Ancestor>(all: readonly One[], store: Store): Promise<One[]> {
+  const unknown = all.flatMap(({ series, renewedAtMs }) => (renewedAtMs === undefined ? series : []));
+  const leases = unknown.length === 0 ? undefined : await readLeases(store, unknown);
+  return all.map((one) => {
+    const renewedAtMs = leases?.get(one.series)?.renewedAtMs;
+    return renewedAtMs === undefined ? one : { ...one, renewedAtMs };
+  });
+}
+
+/** A series that was written to or renewed after its descendant had started is a branch of its own, and is not superseded. */
 function supersedes({ ancestors }: SeriesEnd, older: SeriesEnd): boolean {
-  return ancestors.some(({ series, endIndex = 0 }) => series === older.series && older.index <= endIndex);
+  return ancestors.some(
+    ({ series, endIndex = 0, renewedAtMs = Infinity }) =>
+      series === older.series && older.index <= endIndex && (older.renewedAtMs ?? 0) <= renewedAtMs,
+  );
 }
 
 function descends({ ancestors }: SeriesEnd, older: SeriesEnd): boolean {

@@ -80,7 +80,7 @@ export function pauseText(destination: string, progress: Progress | undefined): 
   const reason =
     progress?.standing === "copy"
       ? "this cluster was started from a snapshot or from copied data directories"
-      : "the cluster that this one was recovered from still writes there";
+      : "the cluster that this one was recovered from may still be running";
   return (
     `backups to ${destination} are paused, because ${reason}. If this cluster replaces the original, resume them with ` +
     "keelson backup schedule set --to DESTINATION. For a test cluster, set another destination, or run keelson backup schedule off"

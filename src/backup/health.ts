@@ -39,6 +39,7 @@ export interface ScheduleReport {
   readonly problem?: BackupProblem;
   readonly paused?: boolean;
   readonly logArchiveOff?: boolean;
+  readonly unguarded?: boolean;
   readonly encrypted?: boolean;
   readonly unencryptedBackups?: number;
   readonly checkUnfinished?: boolean;
@@ -77,6 +78,8 @@ export interface DestinationHealth {
   /** Why it is failing or unconfirmed. Otherwise, why old files cannot be removed. */
   readonly problem: string | undefined;
   readonly notice?: string | undefined;
+  /** Set if this member would not look here for backups before it starts empty, although that check is not turned off. */
+  readonly isUnguarded?: true;
   /** The number of older, unencrypted backups, also of ancestors. Set only while new backups are encrypted. */
   readonly unencryptedBackups?: number | undefined;
 }
@@ -180,7 +183,7 @@ export interface DestinationFacts {
 
 export function judgeDestination(facts: DestinationFacts): DestinationHealth {
   const { destination, schedule, progress, nowMs } = facts;
-  const { series, newest, notice, unencryptedBackups, cleanupProblem } = progress ?? {};
+  const { series, newest, unencryptedBackups, cleanupProblem } = progress ?? {};
   const problem = pauseText(destination, progress);
   if (problem !== undefined)
     return {
@@ -204,13 +207,21 @@ export function judgeDestination(facts: DestinationFacts): DestinationHealth {
     unrestorable,
     failing: failure !== "" && !isClosingGap,
     ...(isClosingGap && { unconfirmed: true }),
-    notice,
+    notice: noticeOf(progress),
     unencryptedBackups,
     dueAtMs: progress === undefined ? nowMs : dueAtMs(schedule, progress, nowMs),
     overdue: unrestorable || hasNeverWorked(facts) || isTooOld(facts),
     // Files that cannot be removed put no data at risk, so they are reported only if nothing else is wrong.
     problem: failure || cleanupProblem,
   };
+}
+
+function noticeOf({ notice, branches = [] }: Partial<Progress> = {}): string | undefined {
+  if (branches.length === 0) return notice;
+  return (
+    `Another cluster has started series ${branches.join(", ")} from this one's data, so a recovery will ask for ` +
+    "--restore-series. If that was a test, delete everything with such an ID in its name."
+  );
 }
 
 /** Joins all failures, or returns "". One cause can make several kinds of work fail, so each text appears once. */

@@ -122,6 +122,6 @@ test("without permission to delete, backups continue after a failed upload", asy
   expect(cluster.warnings).toContain("cannot remove incomplete backups");
   cluster.step = () => {};
   await runner.backUp();
-  // Two backups, and the file of the probe.
-  expect([cluster.files.size, cluster.health().problem]).toEqual([5, undefined]);
+  // Two backups, the lease, and the file of the probe.
+  expect([cluster.files.size, cluster.health().problem]).toEqual([6, undefined]);
 });

@@ -240,7 +240,7 @@ test("the series that --force-new-cluster starts supersedes the old one, until t
   await expect(planOf(copy)).rejects.toThrow("several series");
 });
 
-test("a cluster restored from a snapshot file continues the series that the snapshot names", async () => {
+test("a cluster restored from a snapshot file continues the series that the snapshot names, once it is resumed", async () => {
   const parent = await running();
   const change = parent.cluster.state.namedRecords.changeOf(
     backupProgressKind,
@@ -261,7 +261,10 @@ test("a cluster restored from a snapshot file continues the series that the snap
   );
   const database = openStateDatabase(path);
   rebaseState(database, { founders: [], index: 0, term: 0, bumpRevision: 0, markCompacted: false });
-  const child = await running(new TestCluster(parent.cluster.files, database));
+  const restored = new TestCluster(parent.cluster.files, database);
+  await expect(running(restored)).rejects.toThrow("are paused");
+  restored.progress = { ...restored.progress!, standing: undefined };
+  const child = await running(restored);
   expect(await chosenBy(child.cluster)).toBe(child.series);
 });
 

@@ -11,7 +11,7 @@ import { openStateDatabase } from "../storage/sqlite";
 import { askAgain } from "../destination/ask-again";
 import { BackupError, isDamage } from "../destination/backup-error";
 import type { Catalog, Contents } from "./catalog";
-import { chainFrom, findSeries, newestSeries, type SeriesEnd, seriesEnds } from "./chain";
+import { chainFrom, findSeries, newestSeries, type SeriesEnd, seriesEnds, withLeases } from "./chain";
 import { restoreWithFallback } from "./fallback";
 import { timeText } from "./json";
 import { lastRecipientsIn } from "./last-recipients";
@@ -64,7 +64,8 @@ async function planOnce(catalog: Catalog, source: RestoreSource): Promise<Recove
   const { destination } = store;
   await requireFolder(store);
   const contents = await catalog.contents(true);
-  const ends = seriesEnds(contents, await readOrphans(catalog, contents.orphans ?? []));
+  const orphans = await readOrphans(catalog, contents.orphans ?? []);
+  const ends = await withLeases(seriesEnds(contents, orphans), store);
   if (ends.length === 0) {
     throw new BackupError(
       "missing",
@@ -85,7 +86,12 @@ async function planOnce(catalog: Catalog, source: RestoreSource): Promise<Recove
   const restores = restoreMarksIn(files);
   // Each founder of a cluster leaves a mark. If a series has continued after it, that was a rehearsal.
   const warnings = [...new Map(restores.map((mark) => [mark.revision, mark])).values()]
-    .filter((mark) => ends.every(({ revision, atMs }) => revision < mark.revision && atMs <= mark.atMs))
+    .filter((mark) =>
+      ends.every(
+        ({ revision, atMs, renewedAtMs = 0 }) =>
+          revision < mark.revision && Math.max(atMs, renewedAtMs) <= mark.atMs,
+      ),
+    )
     .map(
       ({ atMs }) =>
         `the cluster that was restored at ${formatTime(atMs)} wrote no backup to this destination, so any ` +
@@ -118,8 +124,10 @@ function chooseSeries(
         : one.revision > 0 && one.revision < revision,
     )
     .reduce((last, one) => Math.max(last, "name" in one ? one.appliedIndex : one.lastIndex), 0);
+  // A later renewal of the lease confirms only the series' last revision.
+  const renewedAtMs = revision === chosen.revision ? chosen.renewedAtMs : undefined;
   const [, ...newer] = chainFrom(
-    { ...chosen, index: revision === undefined ? index || chosen.index : index + 1 },
+    { ...chosen, renewedAtMs, index: revision === undefined ? index || chosen.index : index + 1 },
     ends,
   ).map(({ series }) => series);
   if (newer.length === 0) return chosen;

@@ -24,7 +24,8 @@ test("a leader deposed while stalled at any step neither skips nor duplicates a 
     cluster.nowMs += hourMs;
     await next.tick();
     const runs = (await cluster.contents()).backups.map(({ dueAtMs = 0 }) => (dueAtMs - firstMs) / hourMs);
-    expect([stallAt, runs, cluster.files.size]).toEqual([stallAt, [2, 1, 0], 6]);
+    // Three backups with their manifests, and the lease.
+    expect([stallAt, runs, cluster.files.size]).toEqual([stallAt, [2, 1, 0], 7]);
   }
 });
 

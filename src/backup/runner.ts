@@ -6,7 +6,7 @@ import type { BackupSchedule } from "../destination/options";
 import { Archiver } from "./archiver";
 import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
-import { withEnds } from "./chain";
+import { withEnds, withLeases } from "./chain";
 import { Checker } from "./checker";
 import { sitesOf } from "./copies";
 import { dueAtMs, gapProblem, lossOf, verificationOf } from "./health";
@@ -203,7 +203,7 @@ export class Runner {
     const segments = await this.#series.segments(series);
     const progress = leader.progress()!;
     if (segments === undefined || progress.series !== series) return;
-    if (progress.newest !== undefined) await this.#series.requireDestination(false);
+    if (progress.newest !== undefined) await this.#series.requireDestination();
     if (progress.newest !== undefined && lossOf(progress) === undefined) {
       const { name } = progress.newest;
       const reachedIndex = archivedSeries === series ? archivedIndex : 0;
@@ -225,10 +225,14 @@ export class Runner {
       }
     }
     this.#hasCopiedSeries = (await this.#series.copiedSeries()).length > 0;
+    const branches = await this.#series.branches(series);
     this.#checkedAtMs = leader.monotonicMs();
     // The destination works again, so the other work need not wait.
     if (progress.checkProblem !== undefined) this.#backoffs.clear();
-    await this.#series.update(series, { checkProblem: undefined });
+    await this.#series.update(series, {
+      checkProblem: undefined,
+      branches: branches[0] === undefined ? undefined : branches,
+    });
   }
 
   /** True until this leader has found the end of the archive, and until it has passed the last restore. */
@@ -269,7 +273,7 @@ export class Runner {
     const { leader } = this;
     const { series, mountPoint } = before;
     if ((await this.#series.segments(series)) === undefined) return this.#takeInNextSeries();
-    await this.#series.requireDestination(true);
+    await this.#series.requireDestination();
     await leader.rememberReplaced(recipientsIn(before.backups));
     const removals = planRemovals(before.leftovers, before.claims, this.#progress.newest?.name);
     const leftoverProblem = await this.#removeIncomplete(removals.beforeUpload);
@@ -371,7 +375,9 @@ export class Runner {
     const progress: ReportProgress = (done, total) => void (this.running = { done, total });
     progress(0, 0);
     try {
-      const earlier = [...(this.#progress.ancestors ?? []), ...(await this.#series.copiedSeries())];
+      const { ancestors: known = [], newest } = this.#progress;
+      const parents = newest === undefined ? await withLeases(known, this.catalog.store) : known;
+      const earlier = [...parents, ...(await this.#series.copiedSeries())];
       const ancestors = await withEnds(mergeAncestors(earlier), this.catalog);
       this.#hasCopiedSeries = false;
       if (this.#progress.newest === undefined) {
@@ -380,6 +386,8 @@ export class Runner {
         if (restored) await leader.inheritRecipients(restored, true);
         // Anyone who can write a manifest could otherwise make themselves the only recipient of later backups.
         if (found) await leader.inheritRecipients(found, false);
+        // No backup may exist without a lease, or a recovery from it could not tell whether this cluster is lost.
+        await renewLease(this.catalog.store, series, leader.wallMs(), renewalMsOf(this.schedule));
       }
       const lineage = ancestors.length > 0 && { ancestors };
       const run = { series, ...lineage, ...(dueMs !== undefined && { dueAtMs: dueMs }) };

@@ -1,4 +1,6 @@
 import { expect, test } from "bun:test";
+import { Catalog } from "./catalog";
+import { planRecovery } from "./recovery";
 import { TestCluster } from "./test-support";
 
 const dayMs = 24 * 3_600_000;
@@ -23,7 +25,7 @@ test("a rehearsal beside an idle original writes nothing", async () => {
   const files = [...original.files.keys()];
   forced.step = (what) => what === "pause" && forced.nowMs >= original.nowMs + 30_000 && renew();
   await expect(forced.elect().backUp()).rejects.toThrow(
-    "the cluster that this one was recovered from still writes",
+    "the cluster that this one was recovered from may still be running",
   );
   expect(forced.health()).toMatchObject({ paused: true, failing: true, newest: undefined });
   expect([...original.files.keys()]).toEqual(files);
@@ -31,7 +33,8 @@ test("a rehearsal beside an idle original writes nothing", async () => {
 
 test.each([
   ["at once", 0, 45],
-  ["a minute later", 60_000, 0],
+  ["with a clock that is a minute ahead", 60_000, 45],
+  ["a day later", dayMs, 0],
   ["with a clock that is a day behind", -dayMs, 45],
 ])("a recovery %s waits only for the lease of the lost original", async (_, laterMs, waitSeconds) => {
   const { original, forced } = await forked();
@@ -50,14 +53,21 @@ test("a recovered cluster stops at its next check if the original returns", asyn
   await expect(runner.check(false)).rejects.toThrow("are paused");
 });
 
-test("a recovered cluster stops at its next backup if an original without a lease has grown", async () => {
-  const { original, runner, forced } = await forked();
+test("a recovery from a series without a lease writes nothing, because its cluster may be running", async () => {
+  const { original, forced } = await forked();
   original.files.delete(`lease-${original.progress!.series}.txt`);
-  await forced.elect().backUp();
-  original.nowMs += dayMs;
-  original.put("later");
-  await runner.archive(false);
   await expect(forced.elect().backUp()).rejects.toThrow("are paused");
+});
+
+test("an idle original that returns after a recovery is not superseded, and names the other series", async () => {
+  const { original, runner, forced, renew } = await forked();
+  const chosen = () => planRecovery(new Catalog(original.store), { destination: "/memory" });
+  const { series } = await forced.elect().backUp();
+  expect((await chosen()).plan.backup.series).toBe(series);
+  await renew();
+  await expect(chosen()).rejects.toThrow("choose one with --restore-series");
+  await runner.check(false);
+  expect(original.health().notice).toContain(`started series ${series}`);
 });
 
 test("a clone that finds the series taken at its start is a rehearsal, unlike a cluster that loses it later", async () => {

@@ -1,15 +1,15 @@
 /**
- * A leader holds a lease on its series, as a file that it renews even while nothing else is written. A recovered cluster
- * tells from it whether the original is lost, or whether the recovery is only a rehearsal.
+ * A leader holds a lease on its series, as a file that it renews even while nothing else is written. It shows whether the
+ * cluster of a series was lost when another was recovered from it, or whether that recovery was only a rehearsal.
  */
 import { parseDurationMs } from "../base/text/duration";
-import { BackupError } from "../destination/backup-error";
+import { isDamage } from "../destination/backup-error";
 import { readWhole } from "../destination/checked";
 import type { BackupSchedule } from "../destination/options";
 import type { Store } from "../destination/store";
 import type { Progress } from "../state/backup-records";
 import type { Catalog } from "./catalog";
-import { seriesEnds } from "./chain";
+import { clockErrorMs } from "./health";
 import type { Leader } from "./leader";
 
 const renewalMsMax = 30_000;
@@ -17,6 +17,12 @@ const renewalMsMax = 30_000;
 const marginMsMin = 5_000;
 const pollMs = 1_000;
 const fileBytesMax = 1_024;
+
+export interface Lease {
+  /** By the clock of the series' cluster. */
+  readonly renewedAtMs: number;
+  readonly durationMs: number;
+}
 
 const fileOf = (series: string): string => `lease-${series}.txt`;
 const durationMsOf = (renewalMs: number): number => renewalMs + Math.max(renewalMs / 2, marginMsMin);
@@ -27,69 +33,57 @@ export function renewalMsOf({ logInterval }: BackupSchedule): number {
 }
 
 export function renewLease(store: Store, series: string, nowMs: number, renewalMs: number): Promise<void> {
-  const expiry = new Date(nowMs + durationMsOf(renewalMs)).toISOString();
-  const text = `While the cluster of this series runs, it renews this file before ${expiry}\n`;
+  const [seconds, time] = [Math.ceil(durationMsOf(renewalMs) / 1_000), new Date(nowMs).toISOString()];
+  const text = `While the cluster of this series runs, it renews this file within ${seconds} s after ${time}\n`;
   return store.write(fileOf(series), [Buffer.from(text)]);
+}
+
+/** The readable leases of these series. */
+export async function readLeases(store: Store, all: readonly string[]): Promise<Map<string, Lease>> {
+  const files = new Set(await store.list(""));
+  const leases = new Map<string, Lease>();
+  for (const series of all.filter((one) => files.has(fileOf(one)))) {
+    const text = await readWhole(store, fileOf(series), fileBytesMax).then(String, (error: unknown) => {
+      if (isDamage(error)) return "";
+      throw error;
+    });
+    const [, seconds, time = ""] = / (\d+) s after (\S+)$/m.exec(text) ?? [];
+    const durationMs = Math.min(1_000 * Number(seconds), durationMsOf(renewalMsMax));
+    if (Date.parse(time) >= 0) leases.set(series, { renewedAtMs: Date.parse(time), durationMs });
+  }
+  return leases;
 }
 
 /** Watches the series from which a recovered cluster descends, for as long as one leader leads. */
 export class Original {
   /** The lease of each series as this leader first saw it, and when it expires on the monotonic clock. */
-  readonly #first = new Map<string, { readonly text: string; readonly expiresAtMs: number }>();
+  readonly #first = new Map<string, { readonly renewedAtMs: number; readonly expiresAtMs: number }>();
 
   constructor(
     private readonly leader: Leader,
     private readonly catalog: Catalog,
   ) {}
 
-  /** Whether its lease is renewed. Waits for the lease that was first seen to expire. */
-  async isRunning(progress: Progress): Promise<boolean> {
-    const { leader } = this;
-    const parent = await this.#parentOf(progress);
+  /** Whether its cluster may still be running. Waits for the lease that was first seen to expire. */
+  async mayBeRunning({ ancestors = [], newest }: Progress): Promise<boolean> {
+    const { leader, catalog } = this;
+    const present = await catalog.presentSeries();
+    // The ancestors include the series at the original's other destinations.
+    const parent = ancestors.find(({ series }) => present.has(series))?.series;
     if (parent === undefined) return false;
     for (; ; await leader.pause(pollMs)) {
       const nowMs = leader.monotonicMs();
-      const text = await this.#read(parent.series);
-      const first = this.#first.getOrInsertComputed(parent.series, () => ({
-        text,
-        expiresAtMs: nowMs + this.#remainingMs(text),
-      }));
-      if (text !== first.text && text !== "") return true;
+      const lease = (await readLeases(catalog.store, [parent])).get(parent);
+      // Nothing shows that a cluster without a lease is lost. After the first backup, the lease has only been deleted.
+      if (lease === undefined) return newest === undefined;
+      const isLongExpired = leader.wallMs() > lease.renewedAtMs + clockErrorMs;
+      const first = this.#first.getOrInsert(parent, {
+        renewedAtMs: lease.renewedAtMs,
+        expiresAtMs: isLongExpired ? nowMs : nowMs + lease.durationMs,
+      });
+      if (lease.renewedAtMs !== first.renewedAtMs) return true;
       if (nowMs >= first.expiresAtMs) return false;
       await leader.confirm();
     }
-  }
-
-  /** Whether it has stored new log entries since this series began. This lists the whole destination. */
-  async hasGrown(progress: Progress): Promise<boolean> {
-    const parent = await this.#parentOf(progress);
-    if (parent?.endIndex === undefined) return false;
-    const end = seriesEnds(await this.catalog.contents()).find(({ series }) => series === parent.series);
-    // The recovery may have read an older copy of the destination.
-    return end !== undefined && end.index > parent.endIndex && end.atMs > progress.beganAtMs;
-  }
-
-  /** The ancestors include the series at the original's other destinations. */
-  async #parentOf({ ancestors = [] }: Progress) {
-    const present = await this.catalog.presentSeries();
-    return ancestors.find(({ series }) => present.has(series));
-  }
-
-  /** Empty if the series has no lease. */
-  async #read(series: string): Promise<string> {
-    const { store } = this.catalog;
-    if (!(await store.list("")).includes(fileOf(series))) return "";
-    try {
-      return (await readWhole(store, fileOf(series), fileBytesMax)).toString();
-    } catch (error) {
-      if (error instanceof BackupError && error.kind !== "unavailable") return "";
-      throw error;
-    }
-  }
-
-  /** The limit keeps a wrong clock from delaying the backups. */
-  #remainingMs(text: string): number {
-    const expiresAtMs = Date.parse(text.trim().split(" ").at(-1)!) || 0;
-    return Math.min(expiresAtMs - this.leader.wallMs(), durationMsOf(renewalMsMax));
   }
 }

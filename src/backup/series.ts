@@ -20,6 +20,8 @@ import { type Ancestor, ancestorsMax, mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
 import { Original } from "./series-lease";
 
+const branchesMax = 8;
+
 /** The files of the current series. All its backups were written by this cluster. */
 export interface OwnedSeries extends SeriesFiles {
   readonly series: string;
@@ -93,6 +95,13 @@ export class Series {
     return others.filter(({ series }) => present.has(series));
   }
 
+  /** The other clusters' series that descend from this one. A recovery cannot choose between them and this one. */
+  async branches(series: string): Promise<string[]> {
+    const all = await this.catalog.backups();
+    const descendants = all.filter(({ ancestors }) => ancestors?.some((one) => one.series === series));
+    return [...new Set(descendants.map((one) => one.series))].sort().slice(0, branchesMax);
+  }
+
   /** Revisions are used again after a reset, but each must name one state within a series. */
   get predatesReset(): boolean {
     return (this.leader.progress()?.beganAtIndex ?? 1) <= this.leader.state.resetIndex;
@@ -114,15 +123,13 @@ export class Series {
 
   /**
    * Pauses the backups and throws if the destination turns out to be another cluster's. After a recovery, this waits for
-   * the original's lease to expire. `isThorough` also examines its files.
+   * the original's lease to expire.
    */
-  async requireDestination(isThorough: boolean): Promise<void> {
+  async requireDestination(): Promise<void> {
     const progress = this.leader.progress()!;
     const { series, standing } = progress;
     if (standing === "recovered") {
-      const original = this.#original;
-      if ((await original.isRunning(progress)) || (isThorough && (await original.hasGrown(progress))))
-        await this.#pause(series, "rehearsal");
+      if (await this.#original.mayBeRunning(progress)) await this.#pause(series, "rehearsal");
     } else if (standing === "unchecked-copy") {
       if ((await this.catalog.presentSeries()).size > 0) await this.#pause(series, "copy");
       else await this.update(series, { standing: undefined });

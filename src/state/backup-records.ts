@@ -98,6 +98,8 @@ const ProgressShape = Type.Object({
   ancestors: optional(Type.Array(AncestorShape)),
   claims: optional(ClaimsShape),
   standing: optional(StandingShape),
+  /** The series that other clusters have started from this one, as of the last check. */
+  branches: optional(Type.Array(Type.String())),
   /** The two parts of each voter's `Site`, by member id. */
   directories: optional(Type.Record(Type.String(), Type.String())),
   machines: optional(Type.Record(Type.String(), Type.String())),

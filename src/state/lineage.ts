@@ -15,6 +15,8 @@ export const AncestorShape = Type.Object({
    * destination.
    */
   endIndex: optional(Type.Integer({ minimum: 0 })),
+  /** When that series' lease was last renewed before its successor's first backup. See `backup/series-lease.ts`. */
+  renewedAtMs: optional(Type.Number()),
 });
 export type Ancestor = JsonOf<typeof AncestorShape>;
 
@@ -107,7 +109,12 @@ export function afterRemoval(
 export function mergeAncestors(ancestors: readonly Ancestor[]): Ancestor[] {
   return [...Map.groupBy(ancestors, ({ series }) => series)].slice(0, ancestorsMax).map(([series, same]) => {
     const ends = same.flatMap(({ endIndex }) => endIndex ?? []);
-    return ends.length === 0 ? { series } : { series, endIndex: Math.max(...ends) };
+    const renewals = same.flatMap(({ renewedAtMs }) => renewedAtMs ?? []);
+    return {
+      series,
+      ...(ends.length > 0 && { endIndex: Math.max(...ends) }),
+      ...(renewals.length > 0 && { renewedAtMs: Math.max(...renewals) }),
+    };
   });
 }
 

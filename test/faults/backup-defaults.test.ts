@@ -122,8 +122,6 @@ test("a rehearsed recovery writes no backups, and the real one resumes them", as
   await untilArchived(production.url);
   const restoring = [...quickFlags(), `--restore-from=${path("backups")}`];
   await expectPaused(await start("rehearsal", ...restoring));
-  await put(production.url, "later", "write");
-  await untilArchived(production.url);
   await production.kill();
 
   const recovered = await start("recovered", ...restoring);
@@ -131,6 +129,27 @@ test("a rehearsed recovery writes no backups, and the real one resumes them", as
   expect(recovered.log()).not.toContain("wrote no backup");
   await untilBackedUp(recovered.url);
   expect((await run(recovered, "backup status")).code).toBe(0);
+});
+
+test("a copy that is told to share a running original's destination never wins a recovery unasked", async () => {
+  const production = await startProduction();
+  await untilArchived(production.url);
+  await run(production, `snapshot save ${path("saved.db")}`);
+  runToEnd([...keelsonCommand(), "snapshot", "restore", path("saved.db"), `--data-dir=${path("copy")}`]);
+  const copy = await start("copy");
+  await put(copy.url, "owner", "test");
+  await run(copy, `backup schedule set --to ${path("backups")}`);
+  await untilBackedUp(copy.url);
+  await until("production names the other series", async () =>
+    (await run(production, "backup status")).output.includes("a recovery will ask for --restore-series"),
+  );
+  await untilArchived(production.url);
+  await production.kill();
+  const restoring = `--restore-from=${path("backups")}`;
+  const refusal = await start("recovered", restoring).then(String, String);
+  const [, series, revision] = /for (\w+), also pass --restore-to-revision (\d+)/.exec(refusal as string)!;
+  const named = [`--restore-series=${series}`, `--restore-to-revision=${revision}`];
+  expect(await valueAt(await start("recovered", restoring, ...named), "owner")).toBe("production");
 });
 
 test("members that move one at a time keep their series, but copies of all of them do not", async () => {
@@ -233,6 +252,7 @@ test("schedule set names the flag that prevents an empty start, unless a member 
   const flag = `--prevent-empty-start=${path("backups")}`;
   const unguarded = await start("data");
   expect(await run(unguarded, set)).toEqual({ code: 0, output: expect.stringContaining(flag) });
+  expect((await run(unguarded, "doctor")).output).toContain("would start empty after a total loss");
   await unguarded.stop();
   expect(await run(await start("data", flag), set)).toEqual({
     code: 0,

@@ -8,7 +8,15 @@ import { FolderStore } from "../../src/destination/folder-store";
 import { mountPointOf } from "../../src/destination/mounts";
 import { systemClock } from "../../src/base/system";
 import { emptyStartCheck } from "../../src/server/restore-from/empty-start";
-import { backupStatus, put, untilArchived, untilBackedUp, untilEachDestination } from "../tools/backups";
+import {
+  backupStatus,
+  put,
+  setSchedule,
+  untilArchived,
+  untilBackedUp,
+  untilEachDestination,
+  untilPaused,
+} from "../tools/backups";
 import { asRoot, runToEnd } from "../tools/install";
 import { isFullLevel } from "../tools/level";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
@@ -132,7 +140,7 @@ test("deleted backups are replaced, and an unmounted folder is not written to th
   }
 });
 
-test("a copied member continues its backups in a folder that is no longer a mount point", async () => {
+test("a copied member resumes its backups in a folder that is no longer a mount point", async () => {
   await using disk = new FreezableDisk(join(scratchDir("moved"), "disk"));
   const [flags, saved, dataDir] = [flagsFor(disk.path), scratchDir("saved"), scratchDir("copy")];
   let server = await startKeelson({ flags });
@@ -144,9 +152,10 @@ test("a copied member continues its backups in a folder that is no longer a moun
     disk.unmount();
     cpSync(saved, disk.path, { recursive: true });
     server = await startKeelson({ flags, dataDir, port: server.port });
-    await backUpNow(server.url);
+    await untilPaused(server.url);
+    expect((await setSchedule(server.url, { when: "@yearly", to: [disk.path] })).ok).toBe(true);
     await until("the backup has ended", () => /backup stored|backup failed/.test(server.log()));
-    expect(server.log()).toContain("starting a new backup series");
+    expect(server.log()).toContain("backup stored");
     expect(server.log()).not.toContain("is not mounted");
   } finally {
     await server.kill();
@@ -186,7 +195,7 @@ test("a backup directory that does not exist yet allows an empty start only on a
   expect(await isAllowed("new/cluster")).toBe(false);
 });
 
-test("a copied data directory and --force-new-cluster each start a series, and a restart does not", async () => {
+test("--force-new-cluster starts a series, and a restart does not", async () => {
   const folder = scratchDir("shared");
   const flags = flagsFor(folder, "--backup-keep=1");
   const original = await startKeelson({ flags });
@@ -194,8 +203,6 @@ test("a copied data directory and --force-new-cluster each start a series, and a
   await untilBackedUp(original.url);
   const first = await destination(original.url);
   await original.stop();
-  const copied = join(scratchDir("copy"), "data");
-  cpSync(original.dataDir, copied, { recursive: true });
 
   /** Starts a member, and returns the status after its next backup. */
   const backUpFrom = async (dataDir: string, ...more: string[]) => {
@@ -210,9 +217,6 @@ test("a copied data directory and --force-new-cluster each start a series, and a
       await server.stop();
     }
   };
-  // The copy runs first, so that it finds nothing foreign at the destination.
-  expect((await backUpFrom(copied)).notice).toContain("is a copy");
-  expect(existsSync(join(folder, `${first.newest!.name}.db`))).toBe(true);
   expect((await backUpFrom(original.dataDir)).series).toBe(first.series!);
   const series = new Set([first.series]);
   for (const count of [2, 3]) {

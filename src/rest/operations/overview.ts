@@ -235,6 +235,7 @@ const OverviewShape = named("Overview", {
       ),
       problem: Type.Optional(oneOf(backupProblems)),
       paused: field.optionalBoolean("True if backups are paused, because the cluster is a copy."),
+      unguarded: field.optionalBoolean("True if this member would start empty after a total loss."),
       logArchiveOff: field.optionalBoolean("True if the log is not archived."),
       encrypted: field.optionalBoolean("True if new backups are encrypted; otherwise omitted."),
       unencryptedBackups: field.optionalInteger(

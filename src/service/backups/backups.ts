@@ -98,7 +98,7 @@ export class Backups {
   constructor(
     private readonly parts: Omit<SchedulerParts, "rng" | "askSites" | "pin"> & TrialParts & FlagParts,
     private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
-      Partial<Pick<ServerOptions, "restoreIdentityFile">> &
+      Partial<Pick<ServerOptions, "restoreIdentityFile" | "standby">> &
       Flags & {
         /** The destinations whose backups would keep this member from starting empty. */
         readonly guarded?: readonly string[];
@@ -144,6 +144,7 @@ export class Backups {
       version: this.#version,
       destinations: this.#points.health(this.parts.member.state.namedRecords).map((health) => ({
         ...health,
+        ...(this.#isUnguarded(health.destination) && { isUnguarded: true }),
         ...activity.find(({ destination }) => destination === health.destination),
       })),
     };
@@ -490,9 +491,18 @@ export class Backups {
     return storedRecipients(this.parts.member.state.namedRecords);
   }
 
+  get #guarded(): string[] {
+    const { guarded = [], restoreFrom } = this.options;
+    return guarded.concat(restoreFrom?.destination ?? []);
+  }
+
+  #isUnguarded(destination: string): boolean {
+    const { preventEmptyStart, standby } = this.options;
+    return preventEmptyStart?.length !== 0 && standby === undefined && !this.#guarded.includes(destination);
+  }
+
   async #ownFlags(): Promise<BackupFlags> {
     const site = (this.#site ??= await siteOf(this.parts.member.options.dataDirectory));
-    const { guarded = [], restoreFrom } = this.options;
     const { vote: schedule, isSuspended } = this.#scheduleFlags;
     const { vote: recipients } = this.#recipientFlags;
     return {
@@ -500,7 +510,7 @@ export class Backups {
       ...(recipients !== undefined && { recipients }),
       isSuspended,
       site,
-      guarded: guarded.concat(restoreFrom?.destination ?? []),
+      guarded: this.#guarded,
     };
   }
 

@@ -126,6 +126,7 @@ export function scheduledBackups(records: Records, all: readonly DestinationHeal
     overdue: all.some(({ overdue }) => overdue),
     ...(ageMs < Infinity && { recoveryPointAgeMs: ageMs }),
     ...(problem && { problem }),
+    ...(all.every(({ isUnguarded }) => isUnguarded) && { unguarded: true }),
     ...(all.some(({ paused }) => paused) && { paused: true }),
     ...(attempt(() => storedSchedule(records))?.schedule?.logInterval === "off" && { logArchiveOff: true }),
     ...(storedRecipients(records).length > 0 && { encrypted: true, unencryptedBackups }),

@@ -87,11 +87,22 @@ function olderBuilds(members: readonly Answering[]): Condition[] {
     : [warning("versions", `Some checks could not be run on ${names(older)}.`, remedy)];
 }
 
-/** Only doctor reports this, because an operator may have chosen it. */
-function logArchive({ backupSchedule }: ClusterReport): Condition[] {
-  if (backupSchedule?.logArchiveOff !== true) return [];
-  const text = "The log is not archived, so a recovery would lose all writes since the last backup.";
-  return [warning("backup", text, `Run keelson backup schedule set --log-interval ${logIntervalDefault}.`)];
+/** Only doctor reports these, because the backups do work. */
+function backupSettings({ backupSchedule }: ClusterReport): Condition[] {
+  const unarchived = warning(
+    "backup",
+    "The log is not archived, so a recovery would lose all writes since the last backup.",
+    `Run keelson backup schedule set --log-interval ${logIntervalDefault}.`,
+  );
+  const unguarded = warning(
+    "backup",
+    "No flag names the backup destination, so the members would start empty after a total loss.",
+    "Start each member with --prevent-empty-start=DESTINATION.",
+  );
+  return [
+    ...(backupSchedule?.logArchiveOff ? [unarchived] : []),
+    ...(backupSchedule?.unguarded ? [unguarded] : []),
+  ];
 }
 
 interface Examined {
@@ -117,7 +128,7 @@ export function examineCluster({ overview, problems }: Examined): Finding[] {
     ...older,
     ...differences,
     ...providers,
-    ...logArchive(overview),
+    ...backupSettings(overview),
     ...listed,
   ]).map((group) => findingOf({ ...group[0]!, text: sentenceOf(group) }));
 }
