@@ -15,6 +15,7 @@ import {
   untilArchived,
   untilBackedUp,
   untilEachDestination,
+  untilPaused,
 } from "../tools/backups";
 import { startCluster } from "../tools/cluster";
 import { ensureEtcd } from "../tools/etcd";
@@ -144,7 +145,9 @@ test("the bucket and one private key restore a lost cluster to a point in time",
 
     await Promise.all(cluster.members.map((member) => member.start({ begin: [] })));
     expect(await api.values("marked/")).toEqual(before);
-    // The restored cluster keeps encrypting, without any flag.
+    await untilPaused(url);
+    // The restored cluster keeps encrypting, without being told its recipients.
+    expect((await setSchedule(url, { when: "@yearly", to: [bucket, folder] })).ok).toBe(true);
     await untilBackedUp(url);
     expect((await backupStatus(url)).destinations[0]).toMatchObject({
       newest: { recipients: [recipient, other.recipient].sort() },

@@ -264,6 +264,7 @@ describe("with several users", () => {
       "--backup-schedule=1h",
       "--backup-to",
       `${join(destination, "good")},${failing}`,
+      `--prevent-empty-start=${destination}`,
     );
     await client.call(KV.method.put, { key: bytes(`${hidden}/key`), value: bytes(hidden) });
     await enableUsers(client, users);

@@ -8,7 +8,7 @@ import { untilMembersAgree } from "../tools/agreement";
 import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
 import { startManagedCluster } from "../tools/managed-cluster";
-import { ensureReleased, lastRelease } from "../tools/released";
+import { ensureReleased, lastRelease, releases } from "../tools/released";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 
@@ -120,7 +120,8 @@ test("a member of the last release joins a forced member, and gets its revision"
   const forced = cluster.members[0]!;
   const seen = await put(forced, "kept");
   await cluster.kill();
-  await forced.start({ begin: ["--force-new-cluster"], executable: process.env["KEELSON_BINARY"] ?? "" });
+  const begin = ["--force-new-cluster", `--hold-feature-level=${releases[lastRelease].featureLevel}`];
+  await forced.start({ begin, executable: process.env["KEELSON_BINARY"] ?? "" });
   const joiner = await cluster.newMember();
   await joiner.start({ begin: ["--name", joiner.name, "--join", forced.clientUrl] });
   await untilAnswered("it votes", async () => (await listed(joiner)).every(({ learner }) => !learner));
