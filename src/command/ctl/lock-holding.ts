@@ -37,7 +37,7 @@ export class Holding {
         if (this.lost.aborted) return;
         this.#renewed(askedAtMs, ttlMs);
       }
-      this.#gone(this.whenLost);
+      this.#gone();
     } catch (error) {
       this.#lost.abort(new Error(`${this.whenLost}: ${errorText(error)}`));
     }
@@ -60,12 +60,10 @@ export class Holding {
     while (!signal.aborted) {
       try {
         const { kvs, header } = await this.client.call("range", { key }, { signal });
-        if (kvs[0]?.createRevision !== createRevision)
-          return this.#gone(`${this.whenLost}: its key was deleted`);
+        if (kvs[0]?.createRevision !== createRevision) return this.#gone();
         const wish = { key, startRevision: header!.revision + 1n };
         for await (const { events, canceled } of new Watcher(this.client, wish, { signal })) {
-          if (events.some(({ kv }) => kv!.createRevision !== createRevision))
-            return this.#gone(`${this.whenLost}: its key was deleted`);
+          if (events.some(({ kv }) => kv!.createRevision !== createRevision)) return this.#gone();
           if (canceled) break;
         }
       } catch {
@@ -75,8 +73,9 @@ export class Holding {
     }
   }
 
-  #gone(message: string): void {
+  /** The message is etcdctl's, which scripts match on. */
+  #gone(): void {
     this.#killAtMs = 0;
-    this.#lost.abort(new Error(message));
+    this.#lost.abort(new Error(this.whenLost));
   }
 }
