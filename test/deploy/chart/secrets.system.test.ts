@@ -87,6 +87,15 @@ test("an installation into a new namespace generates separate CAs, and certifica
   expect(JSON.stringify(members)).not.toContain('-ca"');
 });
 
+test("a given password is not a template, and its user's name may contain a colon", async () => {
+  const password = "{{ .Release.Name }}";
+  const values = { auth: { users: [{ name: "system:apiserver", password }] } };
+  await helmIn("given", ["install", "db", chartDir, "--create-namespace"], values);
+  expect((await secretsIn("given"))["db-keelson-users"]).toMatchObject({
+    "system_apiserver-password": btoa(password),
+  });
+});
+
 test("a release of 0.8.0 keeps its Secrets through previews, upgrades and a reinstallation", async () => {
   await helmIn("upgraded", ["install", "db", releasedChart, "--create-namespace"], withUsers("web"));
   const before = await secretsIn("upgraded");

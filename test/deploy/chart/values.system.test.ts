@@ -195,7 +195,7 @@ test("global values set the registry, the pull Secrets and the storage class", a
   expect(await specOf(values, "Job")).toMatchObject({ template: { spec } });
 });
 
-test('"-", "enabled: false" and templates have their usual meaning, but not in passwords or for Vault', async () => {
+test('"-", "enabled: false" and templates have their usual meaning, but not for Vault', async () => {
   const vault = '{{ with secret "db" }}{{ .Data.Values }}{{ end }}';
   const values = {
     persistence: { storageClass: "-" },
@@ -203,11 +203,8 @@ test('"-", "enabled: false" and templates have their usual meaning, but not in p
     securityContext: { enabled: true },
     commonLabels: { team: "{{ .Release.Name }}" },
     podAnnotations: { vault, name: '{{ include "keelson.fullname" . }}' },
-    createSecrets: true,
-    auth: { users: [{ name: "a", password: "{{ .Release.Name }}" }] },
   };
   const text = JSON.stringify(await render(merged(fixed, values)));
-  expect(text).toContain(`"a-password":"${btoa("{{ .Release.Name }}")}"`);
   expect(text).not.toMatch(/"enabled"|\.Release|"fsGroup"|"defaultMode":288/);
   expect(await specOf(values)).toMatchObject({
     template: { metadata: { labels: { team: "db" }, annotations: { vault, name: "db-keelson" } } },
@@ -231,14 +228,13 @@ test("an init container changes the volume's owner to the member's user, before 
 });
 
 test("a user name may contain a colon, and every port of a Service has an appProtocol", async () => {
-  const users = [{ name: "system:apiserver", password: "a" }];
-  const objects = await render(merged(fixed, { createSecrets: true, auth: { users } }));
+  const users = [{ name: "system:apiserver" }];
+  const objects = await render(merged(fixed, { auth: { users } }));
   const text = JSON.stringify(objects);
   expect(text).toContain(
     "name: system:apiserver\\n  passwordFile: /etc/keelson/secrets/system_apiserver-password",
   );
   expect(text).toContain('{"key":"system_apiserver-password","path":"system_apiserver-password"}');
-  expect(text).toContain('"system_apiserver-password":');
   expect(text.match(/(?<="appProtocol":")\w+/g)).toEqual(["tls", "tls", "tls", "http"]);
 });
 
