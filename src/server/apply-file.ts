@@ -36,6 +36,11 @@ export class ApplyFile {
     }
   }
 
+  /** What the next start would read. */
+  get onDisk(): Setup {
+    return this.files.setupFile?.setup ?? this.setup;
+  }
+
   /** Resolves when the member may serve clients. Calls `waiting` repeatedly until then. */
   async apply(member: Member, service: SetupService, log: Logger, waiting: () => void): Promise<void> {
     const { path, setup } = this;

@@ -143,7 +143,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
       takeStallMs: () => monitor.takeStallMs(),
     },
     adminToken: ports.adminToken,
-    guardedDestinations: guardedDestinations(options, ports.applyFile?.setup),
+    guardedDestinations: () => guardedDestinations(options, ports.applyFile?.onDisk),
     passwordFiles: ports.applyFile?.passwordFiles,
   });
 

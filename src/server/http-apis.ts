@@ -81,7 +81,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly activity: ActivitySources;
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
-  readonly guardedDestinations: readonly string[];
+  readonly guardedDestinations: () => readonly string[];
   readonly adminToken: { readonly value: string } | undefined;
 }
 
@@ -250,7 +250,7 @@ function reportPriorityTransfers(member: Member, audit: Audit, metrics: Metrics,
 /** Starts scheduled backups with their metrics. */
 function startBackups(
   member: Member,
-  options: ServerOptions & { readonly guarded: readonly string[] },
+  options: ServerOptions & { readonly guarded: () => readonly string[] },
   log: Logger,
   metrics: Metrics,
 ): Backups {

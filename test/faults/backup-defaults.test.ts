@@ -247,11 +247,13 @@ test("a new member waits for a bucket that it cannot list, but not for one that 
   started.push(await starting);
 });
 
-test("schedule set names the flag that prevents an empty start, unless a member has it", async () => {
+test("schedule set and apply name the flag that prevents an empty start, unless a member has it", async () => {
   const set = `backup schedule set --when hourly --to ${path("backups")}`;
   const flag = `--prevent-empty-start=${path("backups")}`;
   const unguarded = await start("data");
   expect(await run(unguarded, set)).toEqual({ code: 0, output: expect.stringContaining(flag) });
+  setupFile();
+  expect((await run(unguarded, `apply -f ${path("setup.yaml")}`)).output).toContain(flag);
   expect((await run(unguarded, "doctor")).output).toContain("would start empty after a total loss");
   await unguarded.stop();
   expect(await run(await start("data", flag), set)).toEqual({

@@ -24,7 +24,8 @@ const ResultShape = named("ApplyResult", {
   unlisted: Type.Array(ObjectShape, { description: "The objects that `prune` would delete." }),
   warnings: Type.Optional(
     Type.Array(Type.String(), {
-      description: "In a dry run: what can make an edit of `--apply-file` wait, and how to clear it.",
+      description:
+        "What the members' flags lack for the backups. In a dry run, also what can make an edit of `--apply-file` wait.",
     }),
   ),
 });
@@ -57,10 +58,13 @@ export const applySetup = operation({
     const { dryRun = false, prune = false } = request.body;
     try {
       const wanted = readSetup(new Field(jsonSource, request.body.setup, "setup"), undefined);
-      return json(200, {
-        dryRun,
-        ...(await setup.apply(wanted, { dryRun, prune, probe: backups.probe.bind(backups) }, request.call())),
-      });
+      const probe = backups.probe.bind(backups);
+      const outcome = await setup.apply(wanted, { dryRun, prune, probe }, request.call());
+      const warnings = [
+        ...(outcome.warnings ?? []),
+        ...(await backups.emptyStartWarnings(wanted.backup?.to ?? [])),
+      ];
+      return json(200, { dryRun, ...outcome, ...(warnings.length > 0 && { warnings }) });
     } catch (error) {
       if (error instanceof BadSchedule) throw new Problem("bad-body", `backup.${error.message}.`);
       throw error instanceof BadSetup ? new Problem("bad-body", `${error.message}.`) : error;

@@ -31,6 +31,7 @@ import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { encryptedBackupsLevel, replayedDatabaseLevel } from "../../base/feature-level";
 import { systemRng } from "../../base/system";
+import { shellQuoted } from "../../base/text/shell-words";
 import type { ServerOptions } from "../../config/server-options";
 import { parseDestination } from "../../destination/destination";
 import type { BackupSchedule } from "../../destination/options";
@@ -39,7 +40,7 @@ import { RecordService } from "../records";
 import { IdentityError } from "../restore/identities";
 import type { FileSource } from "../restore/previews";
 import { watchBackupFlags } from "./flag-check";
-import { emptyStartWarnings, type Flags } from "./flag-conflicts";
+import type { Flags } from "./flag-conflicts";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { forcedAtIndexOf, siteOf } from "./origin";
 import { pauseIfCopied, resume } from "./progress-writes";
@@ -101,7 +102,7 @@ export class Backups {
       Partial<Pick<ServerOptions, "restoreIdentityFile" | "standby">> &
       Flags & {
         /** The destinations whose backups would keep this member from starting empty. */
-        readonly guarded?: readonly string[];
+        readonly guarded?: () => readonly string[];
       },
   ) {
     const { member, log } = parts;
@@ -214,11 +215,21 @@ export class Backups {
     if (!isSupported && recipients?.[0] !== undefined)
       throw new BadSchedule("recipients", olderMemberProblem);
     await this.#store({ schedule, ...(isSupported && recipients && { recipients }) }, call, ifVersion);
-    const voters = await askVoters(member);
     // Otherwise the leader of a copy that has just started would pause the backups afterward.
-    await pauseIfCopied(member, systemRng, sitesIn(voters));
+    await pauseIfCopied(member, systemRng, sitesIn(await askVoters(member)));
     await resume(member, systemRng, schedule.to);
-    return { schedule, warnings: emptyStartWarnings(schedule, voters) };
+    return { schedule, warnings: await this.emptyStartWarnings(schedule.to) };
+  }
+
+  /** The schedule is lost with the members' data, so only their flags can lead them to the backups. */
+  async emptyStartWarnings(to: readonly string[]): Promise<string[]> {
+    if (to.length === 0 || !to.every((one) => this.#isUnguarded(one))) return [];
+    const voters = await askVoters(this.parts.member);
+    if (voters.some(({ flags }) => flags?.guarded?.some((one) => to.includes(one)))) return [];
+    const flag = `--prevent-empty-start=${shellQuoted(to[0]!)}`;
+    return [
+      `After a total loss, the members would start empty beside these backups. Start each of them with ${flag}.`,
+    ];
   }
 
   /** Tests each destination that is not in the stored schedule. @throws {BadSchedule} */
@@ -492,8 +503,8 @@ export class Backups {
   }
 
   get #guarded(): string[] {
-    const { guarded = [], restoreFrom } = this.options;
-    return guarded.concat(restoreFrom?.destination ?? []);
+    const { guarded, restoreFrom } = this.options;
+    return (guarded?.() ?? []).concat(restoreFrom?.destination ?? []);
   }
 
   #isUnguarded(destination: string): boolean {

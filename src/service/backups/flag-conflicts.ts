@@ -1,6 +1,5 @@
 /** Decides whether the flags of one member contradict the replicated backup schedule. */
 import { type Condition, failed, warning } from "../../base/domain/condition";
-import { shellQuoted } from "../../base/text/shell-words";
 import type { ServerOptions } from "../../config/server-options";
 import {
   type BackupSchedule,
@@ -9,7 +8,6 @@ import {
   storedSchedule,
 } from "../../state/backup-records";
 import { objectionText } from "./flag-rules";
-import type { Voter } from "./voter-flags";
 
 export type Flags = Partial<
   Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
@@ -61,15 +59,6 @@ function unguardedEmptyStart(
   const text =
     "--prevent-empty-start names no current backup destination, so members may start empty after a total loss.";
   return warning(name, text, "Set the flag to a scheduled destination.");
-}
-
-/** The schedule is lost with the members' data, so only their flags can lead them to the backups. */
-export function emptyStartWarnings({ to }: BackupSchedule, voters: readonly Voter[]): string[] {
-  if (voters.some(({ flags }) => flags?.guarded?.some((destination) => to.includes(destination)))) return [];
-  const flag = `--prevent-empty-start=${shellQuoted(to[0]!)}`;
-  return [
-    `After a total loss, the members would start empty beside these backups. Start each of them with ${flag}.`,
-  ];
 }
 
 /** A flag that replaces a stored value is pending until all voters have it (`flag-rules.ts`). */

@@ -45,8 +45,12 @@ function operatorOf(site: Site) {
 
 type Operator = ReturnType<typeof operatorOf>;
 
-async function scheduleBackups({ apply, run }: Operator): Promise<void> {
+async function scheduleBackups({ site, apply, run }: Operator): Promise<void> {
   await run(quoted("production", "sudo install -d -o keelson /var/backups/keelson"));
+  await installOnEach(
+    site,
+    `${install} -- ${quoted("backups", "--prevent-empty-start")} /var/backups/keelson`,
+  );
   // The test does not wait a minute for the archive.
   await apply(swap(manualBlock("setup: backups"), "logInterval: 1m", "logInterval: 1s"));
   await run(manualBlock("verify backups"));
