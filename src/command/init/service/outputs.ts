@@ -37,7 +37,10 @@ export interface Output {
 }
 
 const isBackupName = (name: string): boolean =>
-  parseFileName(name) !== undefined || /^(?:log-[0-9a-f]{8}$|probe-[0-9a-f]{16})/.test(name);
+  parseFileName(name) !== undefined ||
+  /^(?:log-[0-9a-f]{8}$|lease-[0-9a-f]{8}\.txt|probe-[0-9a-f]{16})/.test(name);
+/** Only the names of these files count, so the service need not be able to read them. */
+const isMarkName = (name: string): boolean => /^(?:moved-\d{8}T|restore-r\d).*\.txt$/.test(name);
 
 /** Undefined if root cannot list the directory, which is usual on a network file system. */
 function namesIn(directory: string): string[] | undefined {
@@ -75,7 +78,7 @@ function requireUsableBackups(directory: string, writes: boolean, former: Owner 
   const { stdout } = runAsService("find", `${directory}/`, ...test.split(" "), "-printf", "%P\\n");
   const found = stdout.split("\n").find((path) => isBackupName(path.split("/")[0]!));
   if (found === undefined) return;
-  const fix = `sudo find ${shellQuoted(`${directory}/`)} -regex '.*/\\(log\\|[0-9T]+Z\\)-[0-9a-f].*' -exec chown -h ${serviceIds().uid} {} +`;
+  const fix = `sudo find ${shellQuoted(`${directory}/`)} -regex '.*/\\(log\\|lease\\|[0-9T]+Z\\)-[0-9a-f].*' -exec chown -h ${serviceIds().uid} {} +`;
   throw new Error(
     `the service could not use the backup ${join(directory, found)}; all members need the same user ID. To change the owner, run: ${fix}`,
   );
@@ -106,7 +109,13 @@ async function checkDestination(
   }
   if (!writes) requireAccess("restore source", "read", place.text);
   const output = writes
-    ? outputAt("backup destination", place.text, isBackupName, former, dataDirectories)
+    ? outputAt(
+        "backup destination",
+        place.text,
+        (name) => isBackupName(name) || isMarkName(name),
+        former,
+        dataDirectories,
+      )
     : undefined;
   requireUsableBackups(place.text, writes, output?.list && former);
   return output;
