@@ -1,22 +1,14 @@
 /** Reads what tells this member apart from a copy of it, and from itself before a forced recovery. */
-import { readdir, readFile, stat } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import type { Site } from "../../backup/copies";
 import type { LogIndex } from "../../base/ids";
 import { forcedFileName } from "../../member/data-directory";
-import { lockFileName } from "../../storage/lock";
+import { identityOf } from "../../storage/directory-identity";
 
 export async function siteOf(dataDirectory: string): Promise<Site> {
-  const names = await readdir(dataDirectory);
-  // Inode numbers survive a restart, a rename and a remount, but not a copy. Device numbers can change at each boot.
-  // The root directories of volumes all have the same inode number, so the lock file's is used too.
-  const inodes = await Promise.all(
-    [".", ...names.filter((name) => name === lockFileName)].map(
-      async (name) => (await stat(join(dataDirectory, name), { bigint: true })).ino,
-    ),
-  );
-  return { directory: inodes.join("-"), machine: await machineId() };
+  return { directory: identityOf(dataDirectory), machine: await machineId() };
 }
 
 /** The end of the log when --force-new-cluster was last used. */

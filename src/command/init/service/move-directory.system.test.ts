@@ -2,6 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import * as fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { identityOf } from "../../../storage/directory-identity";
 import { lockDirectory } from "../../../storage/lock";
 import { moveDirectory } from "./move-directory";
 
@@ -51,6 +52,26 @@ test.each([1, 2, 3, 4])(
     expect(move.result()).toEqual([["to"], point === 1 ? "newer" : "entry"]);
   },
 );
+
+test("a data directory keeps its identity through moves between file systems, but not through a copy", async () => {
+  const { from, to } = newMove();
+  fs.mkdirSync(join(from, "state-1"));
+  fs.writeFileSync(join(from, "state-1/state.db"), "");
+  lockDirectory(from).release();
+  const identity = identityOf(from);
+  for (const move of [
+    { from, to },
+    { from: to, to: `${to}-2` },
+  ]) {
+    await moveDirectory(move, (source, target) => {
+      if (source === move.from && target === move.to) throw Object.assign(new Error(), { code: "EXDEV" });
+      fs.renameSync(source, target);
+    });
+    expect(identityOf(move.to)).toBe(identity);
+  }
+  fs.cpSync(`${to}-2`, `${to}-3`, { recursive: true });
+  expect(identityOf(`${to}-3`)).not.toBe(identity);
+});
 
 test("the original is not deleted because other data has appeared at the destination", async () => {
   const move = newMove();

@@ -2,6 +2,8 @@
 import { existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { hasDatabase } from "../../../bootstrap/previous-data";
+import { inheritIdentity } from "../../../storage/directory-identity";
 import { systemDisk } from "../../../storage/disk";
 import { lockDirectory } from "../../../storage/lock";
 import { run } from "./system";
@@ -58,6 +60,8 @@ async function copyDurably(from: string, to: string): Promise<void> {
   });
   const [code, errors] = await Promise.all([child.exited, child.stderr.text()]);
   if (code !== 0) throw new Error(`cannot copy ${from} to ${to}: ${errors.trim()}`);
+  // Otherwise a single member would take itself for a copy, and pause its backups.
+  if (hasDatabase(from, systemDisk())) inheritIdentity(from, to);
   const entries = readdirSync(to, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile() || entry.isDirectory())
     .map(({ parentPath, name }) => join(parentPath, name));

@@ -8,7 +8,7 @@ import { hasAccess, isWithin, type Owner, paths, realPathOf, requireAccess, serv
 /** What a member creates in its data directory, and in the subdirectories that {@link contentsOf} looks into. */
 const ownNames = [
   /^(?:LOCK|log|audit|snapshots|previews|restores|incoming-snapshot|fixtures|proxy|unfinished|\.restoring|\.converting)$/,
-  /^(?:(?:keyring|managed|join|last-download)\.json|start\.reserve|secure-mode|damage-found|forced-new-cluster|lost-history|taken-from-etcd)/,
+  /^(?:(?:keyring|managed|join|last-download)\.json|start\.reserve|secure-mode|damage-found|forced-new-cluster|lost-history|moved-from|taken-from-etcd)/,
   /^(?:(?:state|index|set-aside|previous|member\.etcd)-\d|previous\.mov|secret-required-|state\.db|member$)/,
   /^(?:[0-9a-f]{16}(?:\.wal|-)|audit(?:-\d.*)?\.log|(?:snapshot|taking)-\w+\.tmp)/,
 ];
