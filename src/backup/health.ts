@@ -48,7 +48,8 @@ export interface ScheduleReport {
 /** What is wrong with the scheduled backups, and how much is at stake. Undefined if nothing is wrong. */
 export function scheduleRisk(schedule: ScheduleReport): string | undefined {
   const { overdue, problem, recoveryPointAgeMs: ageMs } = schedule;
-  if (schedule.paused === true) return "Backups are paused, because this cluster is a copy of another one.";
+  if (schedule.paused === true)
+    return "Backups are paused, because this cluster may be a copy of a running one.";
   if (!overdue || problem === "unrestorable") return problem && backupProblemTexts[problem];
   return `The scheduled backup is overdue.${ageMs === undefined ? "" : ` ${lossText(ageMs)}`}`;
 }

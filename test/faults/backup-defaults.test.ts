@@ -93,6 +93,8 @@ test.each([
       code: 1,
       output: expect.stringContaining("--to is required"),
     });
+    const form = await (await fetch(`${copy.url}/ui/backups/schedule`)).text();
+    expect(/<textarea[^>]* name="to"[^>]*>(.*?)<\/textarea>/s.exec(form)![1]!.trim()).toBe("");
     await expectPaused(copy);
     expect(
       await valueAt(

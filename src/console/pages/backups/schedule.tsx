@@ -34,9 +34,13 @@ export const schedulePage: Page = {
   ...backupsArea,
   path: "/backups/schedule",
   async render(request) {
-    const { schedule, recipients, version } = await request.services.backups.status();
+    const { schedule, recipients, version, destinations } = await request.services.backups.status();
+    // Saving resumes the listed destinations, so a paused one must be entered on purpose.
+    const to = (schedule?.to ?? []).filter(
+      (name) => !destinations.some((one) => one.destination === name && one.paused),
+    );
     return {
-      ...formOf(request, { ...(schedule ?? suggested), recipients }, version),
+      ...formOf(request, { ...(schedule ?? suggested), to, recipients }, version),
       ...(schedule && { actions: <LinkButton href="/ui/backups/stop">Stop backups</LinkButton> }),
     };
   },
