@@ -16,7 +16,7 @@ const at = (member: string, directory: string, machine = member.toUpperCase()): 
 });
 const down = (member: string): VoterSite => ({ member, hasResponded: false });
 
-test.each<[string, VoterSite[], boolean]>([
+test.each<[string, VoterSite[], boolean | undefined]>([
   ["nothing has changed", [at("a", "1"), at("b", "2"), at("c", "3")], false],
   ["two members have moved", [at("a", "7"), at("b", "8"), at("c", "3")], false],
   ["all directories are copies", [at("a", "7"), at("b", "8"), at("c", "9")], true],
@@ -25,7 +25,10 @@ test.each<[string, VoterSite[], boolean]>([
   ["the disk was cloned to another machine", [at("a", "1", "other")], true],
   ["a member now runs in a container", [at("a", "1", "")], false],
   ["a member has left its container", [at("c", "3")], false],
-  ["a member's site was never recorded", [at("a", "7"), at("d", "4")], false],
+  ["no site was recorded", [at("d", "4"), at("e", "5"), down("f")], false],
+  ["only the site of a copied member was recorded", [at("a", "7"), at("d", "4"), at("e", "5")], true],
+  ["the same, while a member is down", [at("a", "7"), at("d", "4"), down("e")], undefined],
+  ["the others of a moved member do not respond", [at("a", "7"), down("b"), down("c")], undefined],
   ["a member does not report its site", [at("a", "7"), { member: "b", hasResponded: true }], false],
 ])("copy or original: %s", (_, voters, isCopy) => {
   expect(runsOnCopies([recorded], voters)).toBe(isCopy);
@@ -54,5 +57,18 @@ test.each<[string, Partial<Lineage> | undefined, Standing | undefined, Standing 
   ["the recovery of a copy", { isCopy: false, restored, foreignDestinations: ["/a"] }, undefined, "copy"],
 ])("the first series of %s", (_, lineage, other, standing) => {
   const records = { list: () => [{ value: { ...recorded, standing: other } }] } as unknown as Records;
-  expect(firstStanding("/a", lineage && { ancestors: [], ...lineage }, records)).toBe(standing);
+  expect(
+    firstStanding("/a", {
+      lineage: lineage && { ancestors: [], ...lineage },
+      namedRecords: records,
+      standby: { active: undefined },
+    }),
+  ).toBe(standing);
+});
+
+test("a standby's first series waits for the leases at its destination", () => {
+  const namedRecords = { list: () => [] } as unknown as Records;
+  expect(firstStanding("/a", { lineage: undefined, namedRecords, standby: { active: {} } })).toBe(
+    "recovered",
+  );
 });

@@ -2,6 +2,7 @@
  * Keeps a copy of a cluster, such as a test cluster or a rehearsed recovery, out of the original's destinations. Its
  * backups there would count as the newest ones in a recovery. So they are paused until an operator sets the schedule.
  */
+import { isMajority } from "../base/domain/majority";
 import {
   backupProgressKind,
   isPaused,
@@ -26,16 +27,19 @@ export interface VoterSite {
 }
 
 /**
- * Whether the cluster runs on copies of the data directories that made these records. One voter that is where it was, or
- * whose place is unknown, shows that the others have only moved.
+ * Whether the cluster runs on copies of the data directories that made these records. One voter that is where it was shows
+ * that the others have only moved. Undefined if that voter may be among those that have not responded.
  */
-export function runsOnCopies(all: readonly Progress[], voters: readonly VoterSite[]): boolean {
-  const hasMoved = ({ member, site }: VoterSite): boolean => {
-    const known = all.filter(({ directories }) => directories?.[member] !== undefined);
-    return site !== undefined && known.length > 0 && !known.some((one) => isAt(one, member, site));
-  };
+export function runsOnCopies(all: readonly Progress[], voters: readonly VoterSite[]): boolean | undefined {
+  const isKnown = ({ member }: VoterSite) =>
+    all.some(({ directories }) => directories?.[member] !== undefined);
+  // A member that reports no site is being upgraded.
+  const hasStayed = ({ member, site }: VoterSite) =>
+    site === undefined || all.some((one) => isAt(one, member, site));
   const responding = voters.filter(({ hasResponded }) => hasResponded);
-  return responding.length > 0 && responding.every(hasMoved);
+  const moved = responding.filter(isKnown);
+  if (responding.some(hasStayed) || moved.length === 0) return false;
+  return responding.length === voters.length || isMajority(moved.length, voters.length) || undefined;
 }
 
 function isAt({ directories, machines }: Progress, member: string, { directory, machine }: Site): boolean {
@@ -62,16 +66,22 @@ export function sitesOf(
   };
 }
 
+interface StandingFacts {
+  readonly lineage: Lineage | undefined;
+  readonly namedRecords: Records;
+  readonly standby: { readonly active: unknown };
+}
+
 /** The standing of a cluster's first series at a destination. */
 export function firstStanding(
   destination: string,
-  lineage: Lineage | undefined,
-  records: Records,
+  { lineage, namedRecords, standby }: StandingFacts,
 ): Standing | undefined {
   if (lineage?.foreignDestinations?.includes(destination) === true) return "copy";
-  const hasPaused = records.list(backupProgressKind).some(({ value }) => isPaused(value));
+  const hasPaused = namedRecords.list(backupProgressKind).some(({ value }) => isPaused(value));
   if (lineage?.isCopy === true || hasPaused) return "unchecked-copy";
-  return lineage?.restored === undefined ? undefined : "recovered";
+  // A standby may have been given the flags of its source.
+  return (lineage?.restored ?? standby.active) === undefined ? undefined : "recovered";
 }
 
 /** Why nothing is written to a destination, and how to change that. Undefined unless it is paused. */
@@ -80,7 +90,7 @@ export function pauseText(destination: string, progress: Progress | undefined): 
   const reason =
     progress?.standing === "copy"
       ? "this cluster was started from a snapshot or from copied data directories"
-      : "the cluster that this one was recovered from may still be running";
+      : "the cluster that its data comes from may still be running";
   return (
     `backups to ${destination} are paused, because ${reason}. If this cluster replaces the original, resume them with ` +
     "keelson backup schedule set --to DESTINATION. For a test cluster, set another destination, or run keelson backup schedule off"

@@ -37,6 +37,7 @@ export interface Leader {
   /** Waits until `wallMs` is confirmed by a majority in this term, or the log says that it is uncertain. */
   clockChecked(): Promise<void>;
   monotonicMs(): number;
+  featureLevel(): number;
   /** Where the voters run, as of a few seconds ago. */
   voters(): readonly VoterSite[];
   pause(durationMs: number): Promise<void>;

@@ -1,11 +1,13 @@
 /** Keeps `--restore-from` from restoring a destination that had fallen behind the cluster's other ones. */
 import { messageOf } from "../base/errors";
+import type { Revision } from "../base/ids";
 import { parseDurationMs } from "../base/text/duration";
 import { formatTime } from "../base/text/time";
 import { BackupError } from "../destination/backup-error";
 import type { Store } from "../destination/store";
 import { storedProgress, storedSchedule } from "../state/backup-records";
 import { Generation } from "../state/database/generation";
+import { raiseMin } from "../state/restore/raised-revision";
 import { openStateDatabase } from "../storage/sqlite";
 import { Catalog } from "./catalog";
 import { type SeriesEnd, seriesEnds } from "./chain";
@@ -39,14 +41,39 @@ export async function compareDestinations(
     const newer = ends
       ?.filter((end) => [end, ...end.ancestors].some(({ series }) => series === own))
       .find(({ revision, atMs }) => revision > point.revision && atMs > limitMs);
-    if (newer === undefined) continue;
-    throw new BackupError(
-      "invalid",
-      `${source.destination} is out of date, because ${other} has backups up to ${formatTime(newer.atMs)}; set ` +
-        `--restore-from to that one, or accept the loss of later writes with --restore-to-revision ${point.revision}`,
-    );
+    if (newer !== undefined) throw outOfDate(source.destination, other, newer, point.revision);
   }
   return warnings;
+}
+
+/**
+ * Throws if a cluster that was recovered from `series` has backups at one of the `declared` destinations, which are those
+ * in the member's own settings. They need not exist or be reachable yet.
+ */
+export async function requireNoSuccessor(
+  source: string,
+  series: string,
+  { point }: Trial,
+  declared: readonly string[],
+  open: (destination: string) => Store,
+): Promise<void> {
+  for (const other of declared.filter((to) => to !== source)) {
+    const ends = await endsAt(() => open(other)).catch(() => []);
+    // Only a recovery raises the revision this far. The same cluster's series at another destination does not count.
+    const newer = ends.find(
+      ({ ancestors, revision }) =>
+        ancestors.some((one) => one.series === series) && revision >= point.revision + raiseMin,
+    );
+    if (newer !== undefined) throw outOfDate(source, other, newer, point.revision);
+  }
+}
+
+function outOfDate(source: string, other: string, { atMs }: SeriesEnd, revision: Revision): BackupError {
+  return new BackupError(
+    "invalid",
+    `${source} is out of date, because ${other} has backups up to ${formatTime(atMs)}; set ` +
+      `--restore-from to that one, or accept the loss of later writes with --restore-to-revision ${revision}`,
+  );
 }
 
 async function endsAt(open: () => Store): Promise<SeriesEnd[]> {

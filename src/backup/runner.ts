@@ -1,6 +1,7 @@
 /** Runs the schedule for one destination while this member leads: backups, retention, the log archive and checks. */
 import { parseDurationMs } from "../base/text/duration";
 import { isRefusal, messageOf, refuse, StoreError } from "../base/errors";
+import { seriesLeaseLevel } from "../base/feature-level";
 import type { ReportProgress } from "../base/ports";
 import type { BackupSchedule } from "../destination/options";
 import { Archiver } from "./archiver";
@@ -100,13 +101,14 @@ export class Runner {
     const { series, newest } = this.#progress;
     await this.#series.update(series, sitesOf(this.#progress, leader.voters()));
     const nowMs = leader.monotonicMs();
+    if (leader.featureLevel() < seriesLeaseLevel) return;
     if (newest === undefined || !this.#series.isVerified || nowMs < this.#renewalDueAtMs) return;
     const renewalMs = renewalMsOf(this.schedule);
     this.#renewalDueAtMs = Infinity;
     try {
       await leader.confirm();
       await this.#series.requireFolder();
-      await renewLease(this.catalog.store, series!, leader.wallMs(), renewalMs);
+      await renewLease(leader, this.catalog.store, series!, renewalMs);
     } finally {
       this.#renewalDueAtMs = nowMs + renewalMs - tickToleranceMs;
     }
@@ -386,8 +388,8 @@ export class Runner {
         if (restored) await leader.inheritRecipients(restored, true);
         // Anyone who can write a manifest could otherwise make themselves the only recipient of later backups.
         if (found) await leader.inheritRecipients(found, false);
-        // No backup may exist without a lease, or a recovery from it could not tell whether this cluster is lost.
-        await renewLease(this.catalog.store, series, leader.wallMs(), renewalMsOf(this.schedule));
+        // Without a lease, a recovery from this backup could not tell whether this cluster is lost.
+        await renewLease(leader, this.catalog.store, series, renewalMsOf(this.schedule));
       }
       const lineage = ancestors.length > 0 && { ancestors };
       const run = { series, ...lineage, ...(dueMs !== undefined && { dueAtMs: dueMs }) };

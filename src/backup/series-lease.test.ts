@@ -24,9 +24,7 @@ test("a rehearsal beside an idle original writes nothing", async () => {
   const { original, forced, renew } = await forked();
   const files = [...original.files.keys()];
   forced.step = (what) => what === "pause" && forced.nowMs >= original.nowMs + 30_000 && renew();
-  await expect(forced.elect().backUp()).rejects.toThrow(
-    "the cluster that this one was recovered from may still be running",
-  );
+  await expect(forced.elect().backUp()).rejects.toThrow("may still be running");
   expect(forced.health()).toMatchObject({ paused: true, failing: true, newest: undefined });
   expect([...original.files.keys()]).toEqual(files);
 });
@@ -68,6 +66,22 @@ test("an idle original that returns after a recovery is not superseded, and name
   await expect(chosen()).rejects.toThrow("choose one with --restore-series");
   await runner.check(false);
   expect(original.health().notice).toContain(`started series ${series}`);
+});
+
+test("a rehearsal notices a running series that its restored state does not know", async () => {
+  const { original, forced, renew } = await forked();
+  forced.progress = { series: "0000abcd", beganAtMs: 0, beganAtIndex: 99, standing: "recovered" };
+  forced.step = (what) => what === "pause" && renew();
+  await expect(forced.elect().backUp()).rejects.toThrow("are paused");
+  expect((await original.contents()).backups).toHaveLength(1);
+});
+
+test("a cluster that can still be rolled back holds no lease", async () => {
+  const held = Object.assign(new TestCluster(), { featureLevel: 9 });
+  const runner = held.elect();
+  await runner.backUp();
+  await runner.markAsRunning();
+  expect([...held.files.keys()].filter((file) => file.startsWith("lease-"))).toEqual([]);
 });
 
 test("a clone that finds the series taken at its start is a rehearsal, unlike a cluster that loses it later", async () => {

@@ -2,6 +2,7 @@
  * A leader holds a lease on its series, as a file that it renews even while nothing else is written. It shows whether the
  * cluster of a series was lost when another was recovered from it, or whether that recovery was only a rehearsal.
  */
+import { seriesLeaseLevel } from "../base/feature-level";
 import { parseDurationMs } from "../base/text/duration";
 import { isDamage } from "../destination/backup-error";
 import { readWhole } from "../destination/checked";
@@ -32,10 +33,20 @@ export function renewalMsOf({ logInterval }: BackupSchedule): number {
   return Math.min(parseDurationMs(logInterval) ?? renewalMsMax, renewalMsMax);
 }
 
-export function renewLease(store: Store, series: string, nowMs: number, renewalMs: number): Promise<void> {
-  const [seconds, time] = [Math.ceil(durationMsOf(renewalMs) / 1_000), new Date(nowMs).toISOString()];
+/** Writes none while a rollback is possible. The earlier release would not renew it, and its cluster would look lost. */
+export async function renewLease(
+  leader: Leader,
+  store: Store,
+  series: string,
+  renewalMs: number,
+): Promise<void> {
+  if (leader.featureLevel() < seriesLeaseLevel) return;
+  const [seconds, time] = [
+    Math.ceil(durationMsOf(renewalMs) / 1_000),
+    new Date(leader.wallMs()).toISOString(),
+  ];
   const text = `While the cluster of this series runs, it renews this file within ${seconds} s after ${time}\n`;
-  return store.write(fileOf(series), [Buffer.from(text)]);
+  await store.write(fileOf(series), [Buffer.from(text)]);
 }
 
 /** The readable leases of these series. */
@@ -54,8 +65,8 @@ export async function readLeases(store: Store, all: readonly string[]): Promise<
   return leases;
 }
 
-/** Watches the series from which a recovered cluster descends, for as long as one leader leads. */
-export class Original {
+/** Watches the leases of other clusters at a destination, for as long as one leader leads. */
+export class OtherLeases {
   /** The lease of each series as this leader first saw it, and when it expires on the monotonic clock. */
   readonly #first = new Map<string, { readonly renewedAtMs: number; readonly expiresAtMs: number }>();
 
@@ -64,25 +75,30 @@ export class Original {
     private readonly catalog: Catalog,
   ) {}
 
-  /** Whether its cluster may still be running. Waits for the lease that was first seen to expire. */
-  async mayBeRunning({ ancestors = [], newest }: Progress): Promise<boolean> {
+  /** Whether the original of a recovered cluster may still be running. Waits for the leases that were first seen to expire. */
+  async mayBeRunning({ series: own, ancestors = [], newest }: Progress): Promise<boolean> {
     const { leader, catalog } = this;
     const present = await catalog.presentSeries();
-    // The ancestors include the series at the original's other destinations.
-    const parent = ancestors.find(({ series }) => present.has(series))?.series;
-    if (parent === undefined) return false;
+    const earlier = ancestors.flatMap(({ series }) => (present.has(series) ? series : []));
+    // The restored state need not know the original's current series here, so any may be it. Later, a new cluster may share the destination.
+    const watched =
+      newest === undefined ? [...present].filter((series) => series !== own) : earlier.slice(0, 1);
     for (; ; await leader.pause(pollMs)) {
       const nowMs = leader.monotonicMs();
-      const lease = (await readLeases(catalog.store, [parent])).get(parent);
-      // Nothing shows that a cluster without a lease is lost. After the first backup, the lease has only been deleted.
-      if (lease === undefined) return newest === undefined;
-      const isLongExpired = leader.wallMs() > lease.renewedAtMs + clockErrorMs;
-      const first = this.#first.getOrInsert(parent, {
-        renewedAtMs: lease.renewedAtMs,
-        expiresAtMs: isLongExpired ? nowMs : nowMs + lease.durationMs,
-      });
-      if (lease.renewedAtMs !== first.renewedAtMs) return true;
-      if (nowMs >= first.expiresAtMs) return false;
+      const leases = await readLeases(catalog.store, watched);
+      // Nothing shows that a cluster without a lease is lost.
+      if (newest === undefined && earlier.length > 0 && !leases.has(earlier[0]!)) return true;
+      let expiresAtMs = nowMs;
+      for (const [series, { renewedAtMs, durationMs }] of leases) {
+        const isLongExpired = leader.wallMs() > renewedAtMs + clockErrorMs;
+        const first = this.#first.getOrInsert(series, {
+          renewedAtMs,
+          expiresAtMs: isLongExpired ? nowMs : nowMs + durationMs,
+        });
+        if (renewedAtMs !== first.renewedAtMs) return true;
+        expiresAtMs = Math.max(expiresAtMs, first.expiresAtMs);
+      }
+      if (nowMs >= expiresAtMs) return false;
       await leader.confirm();
     }
   }

@@ -18,7 +18,7 @@ import {
 } from "../state/backup-records";
 import { type Ancestor, ancestorsMax, mergeAncestors } from "../state/lineage";
 import type { Segment } from "./segment";
-import { Original } from "./series-lease";
+import { OtherLeases } from "./series-lease";
 
 const branchesMax = 8;
 
@@ -48,7 +48,7 @@ export function nextSeries(
 export class Series {
   /** True once this leader has found only its own backups and log in a series. */
   isVerified = false;
-  readonly #original: Original;
+  readonly #otherLeases: OtherLeases;
   readonly #saves = new Queue();
   #segments: OwnSegments | undefined;
 
@@ -56,7 +56,7 @@ export class Series {
     private readonly leader: Leader,
     private readonly catalog: Catalog,
   ) {
-    this.#original = new Original(leader, catalog);
+    this.#otherLeases = new OtherLeases(leader, catalog);
   }
 
   /**
@@ -129,9 +129,13 @@ export class Series {
     const progress = this.leader.progress()!;
     const { series, standing } = progress;
     if (standing === "recovered") {
-      if (await this.#original.mayBeRunning(progress)) await this.#pause(series, "rehearsal");
+      if (await this.#otherLeases.mayBeRunning(progress)) await this.#pause(series, "rehearsal");
     } else if (standing === "unchecked-copy") {
-      if ((await this.catalog.presentSeries()).size > 0) await this.#pause(series, "copy");
+      const foreign = await this.catalog.presentSeries();
+      // The operator may have copied this cluster's own backups here.
+      for (const { value } of this.leader.state.namedRecords.list(backupProgressKind))
+        if (value.newest !== undefined) for (const own of lineOf(value)) foreign.delete(own.series);
+      if (foreign.size > 0) await this.#pause(series, "copy");
       else await this.update(series, { standing: undefined });
     }
   }
@@ -217,8 +221,7 @@ export class Series {
   }
 
   #standingAfter(before: Progress | undefined): Standing | undefined {
-    const { lineage, namedRecords } = this.leader.state;
-    if (before === undefined) return firstStanding(this.catalog.store.destination, lineage, namedRecords);
+    if (before === undefined) return firstStanding(this.catalog.store.destination, this.leader.state);
     if (before.standing === "unchecked-copy") return before.standing;
     // A cluster that was writing to the series until now is the original. One that finds it taken at its start may be a clone.
     return this.isVerified || this.predatesReset ? undefined : "recovered";

@@ -38,6 +38,7 @@ export class TestCluster {
   nowMs = Date.UTC(2030, 0, 1);
   term = 0;
   forcedAtIndex: number | undefined;
+  featureLevel: number = newestLevel;
   readonly warnings: string[] = [];
   progress: Progress | undefined;
   #stored: StoredSchedule = {
@@ -148,6 +149,7 @@ export class TestCluster {
     const leader: Leader = {
       cluster: "0123456789abcdef",
       forcedAtIndex: this.forcedAtIndex,
+      featureLevel: () => this.featureLevel,
       voters: () => [],
       pause: async (durationMs) => {
         this.nowMs += durationMs;

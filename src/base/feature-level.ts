@@ -128,6 +128,8 @@ export const receiptsLevel = 9;
 
 /** Locks and elections keep their holders when the whole store is replaced (`state/restore/keep-locks.ts`). */
 export const restoreKeepsLocksLevel = 10;
+/** Every leader renews the lease on its backup series, because none can return to an earlier release. */
+export const seriesLeaseLevel = 10;
 
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.

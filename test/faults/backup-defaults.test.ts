@@ -154,6 +154,40 @@ test("a copy that is told to share a running original's destination never wins a
   expect(await valueAt(await start("recovered", restoring, ...named), "owner")).toBe("production");
 });
 
+test("a resumed cluster can move its own backups to a new destination", async () => {
+  const production = await startProduction();
+  await run(production, `snapshot save ${path("saved.db")}`);
+  await production.stop();
+  runToEnd([...keelsonCommand(), "snapshot", "restore", path("saved.db"), `--data-dir=${path("new")}`]);
+  const restored = await start("new");
+  await run(restored, `backup schedule set --to ${path("backups")}`);
+  await untilBackedUp(restored.url);
+  await restored.stop();
+  cpSync(path("backups"), path("moved"), { recursive: true });
+  const moved = await start("new", "--backup-schedule=hourly", `--backup-to=${path("moved")}`);
+  await until("the backups have moved", async () =>
+    (await run(moved, "backup now")).output.includes(path("moved")),
+  );
+  expect((await run(moved, "backup status")).code).toBe(0);
+});
+
+test("a recovery refuses a destination whose recovered cluster has continued at the one in its flags", async () => {
+  await (await startProduction()).kill();
+  const flags = [
+    "--backup-schedule=hourly",
+    `--backup-to=${path("new")}`,
+    `--restore-from=${path("backups")}`,
+  ];
+  const recovered = await start("recovered", ...flags);
+  await until("there is a backup", async () =>
+    (await run(recovered, "backup now")).output.includes(path("new")),
+  );
+  await recovered.kill();
+  await expect(start("again", ...flags)).rejects.toThrow(
+    `is out of date, because ${path("new")} has backups`,
+  );
+});
+
 test("members that move one at a time keep their series, but copies of all of them do not", async () => {
   const cluster = await startCluster({ size: 3, flags: quickFlags() });
   started.push(cluster);

@@ -10,14 +10,18 @@ import type { KeyRing } from "../../storage/encryption/key-ring";
 export type RestoreIo = Pick<NodeIo, "restore" | "checkEmptyStart">;
 
 /** The destinations whose backups keep this member from founding an empty cluster. */
-export function guardedDestinations(
-  { preventEmptyStart, backupSchedule, standby }: ServerOptions,
+export function guardedDestinations(options: ServerOptions, setup: Setup | undefined): readonly string[] {
+  // A standby gets its data from its source.
+  return (
+    options.preventEmptyStart ?? (options.standby === undefined ? declaredDestinations(options, setup) : [])
+  );
+}
+
+function declaredDestinations(
+  { backupSchedule }: ServerOptions,
   setup: Setup | undefined,
 ): readonly string[] {
-  if (preventEmptyStart !== undefined) return preventEmptyStart;
-  // A standby gets its data from its source.
-  if (standby !== undefined || backupSchedule === "off") return [];
-  return backupSchedule?.to ?? setup?.backup?.to ?? [];
+  return backupSchedule === "off" ? [] : (backupSchedule?.to ?? setup?.backup?.to ?? []);
 }
 
 /** The data directory must be locked. With `--restore-from-file`, each access to `restore` can give another value. */
@@ -37,11 +41,12 @@ export async function openRestoreIo(
   ]);
   if ((restoreFrom ?? restoreFromFile) !== undefined) removeUnfinished(options);
   const parts = { clock: systemClock, log, progressed };
-  const fixed = restoreFrom && new Restorer(restoreFrom, options, parts);
+  const settings = { ...options, declared: declaredDestinations(options, setup) };
+  const fixed = restoreFrom && new Restorer(restoreFrom, settings, parts);
   const file =
     restoreFromFile === undefined
       ? undefined
-      : new RestoreFile(restoreFromFile, systemClock, (source) => new Restorer(source, options, parts));
+      : new RestoreFile(restoreFromFile, systemClock, (source) => new Restorer(source, settings, parts));
   return {
     get restore() {
       return fixed ?? file?.hook;

@@ -6,7 +6,7 @@ import { BackupError, type BackupFailure } from "../../destination/backup-error"
 import { Catalog } from "../../backup/catalog";
 import { withIdentities } from "../../backup/encryption";
 import { lastRecipientsAt } from "../../backup/last-recipients";
-import { compareDestinations } from "../../backup/other-destinations";
+import { compareDestinations, requireNoSuccessor } from "../../backup/other-destinations";
 import type { S3Settings } from "../../destination/options";
 import { buildExactPoint, trialPathOf, tryRecovery } from "../../backup/recovery";
 import type { RestorePlan } from "../../backup/restore-plan";
@@ -22,7 +22,12 @@ import { answerJobs } from "../../storage/jobs/job-thread";
 import type { Choice } from "./choice";
 
 export type RecoveryTask =
-  | { readonly kind: "try"; readonly plan: RestorePlan; readonly needsNewest?: boolean }
+  | {
+      readonly kind: "try";
+      readonly plan: RestorePlan;
+      readonly needsNewest?: boolean;
+      readonly declared?: readonly string[] | undefined;
+    }
   | { readonly kind: "build"; readonly choice: Choice; readonly founding: Founding };
 
 export interface RecoveryJob {
@@ -111,7 +116,15 @@ async function perform({ task, places, s3 }: RecoveryJob, catalog: Catalog, prog
     mkdirSync(folder, { recursive: true, mode: 0o700 });
     const trial = await tryRecovery(catalog.store, task.plan, folder, progress);
     if (!task.needsNewest) return trial;
-    const unchecked = await compareDestinations(catalog.store, trial, folder, (to) => openStore(to, s3));
+    const open = (to: string) => openStore(to, s3);
+    await requireNoSuccessor(
+      catalog.store.destination,
+      task.plan.backup.series,
+      trial,
+      task.declared ?? [],
+      open,
+    );
+    const unchecked = await compareDestinations(catalog.store, trial, folder, open);
     return { ...trial, warnings: [...trial.warnings, ...unchecked] };
   } catch (error) {
     rmSync(folder, { recursive: true, force: true });

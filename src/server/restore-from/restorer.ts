@@ -34,6 +34,8 @@ interface RestorerOptions extends Omit<MemberPlaces, "dataKeys"> {
   readonly keyRing?: KeyRing | undefined;
   readonly s3: S3Settings;
   readonly backupSchedule?: object | "off" | undefined;
+  /** The backup destinations in the member's flags or setup file. */
+  readonly declared?: readonly string[];
   /** Set by `--standby-of`. */
   readonly standby?: object | undefined;
   readonly restoreIdentityFile?: string | undefined;
@@ -78,7 +80,7 @@ export class Restorer implements RestoreHook {
     const { plan, ancestors, lastRecipients, marks } = recovery;
     const needsNewest = !this.#isTest && (this.from.backup ?? this.from.revision) === undefined;
     const { point, time, warnings, standbyUntilMs } = await this.#inWorker<Trial>(
-      { kind: "try", plan, needsNewest },
+      { kind: "try", plan, needsNewest, declared: this.options.declared },
       (percent) => progress(`verifying backup ${plan.backup.name} from ${this.source}: ${percent} %`),
     );
     const { backup, revision } = point;

@@ -3,7 +3,6 @@ import { thisMember } from "../../api/caller";
 import { firstStanding, runsOnCopies, type VoterSite } from "../../backup/copies";
 import { nextSeries } from "../../backup/series";
 import { isRefusal } from "../../base/errors";
-import { isMajority } from "../../base/domain/majority";
 import type { Rng } from "../../base/rng";
 import type { MemberWith } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
@@ -34,8 +33,8 @@ export async function saveProgress(member: Host, destination: string, progress: 
 export async function pauseIfCopied(member: Host, rng: Rng, voters: readonly VoterSite[]): Promise<boolean> {
   const all = member.state.namedRecords.list(backupProgressKind);
   const recorded = all.map(({ value }) => value);
-  if (!runsOnCopies(recorded, voters)) return true;
-  if (!isMajority(voters.filter(({ hasResponded }) => hasResponded).length, voters.length)) return false;
+  const isCopy = runsOnCopies(recorded, voters);
+  if (!isCopy) return isCopy === false;
   for (const { name, value } of all) {
     const isOriginals = (now: Progress | undefined) => now?.series === value.series;
     await replaceSeries(member, rng, name, "copy", isOriginals);
@@ -45,10 +44,9 @@ export async function pauseIfCopied(member: Host, rng: Rng, voters: readonly Vot
 
 /** An operator has named these destinations, so they are this cluster's, whatever it was started from. */
 export async function resume(member: Host, rng: Rng, destinations: readonly string[]): Promise<void> {
-  const { lineage, namedRecords } = member.state;
   for (const destination of destinations) {
     const isWithheld = (now: Progress | undefined): boolean => {
-      const standing = now === undefined ? firstStanding(destination, lineage, namedRecords) : now.standing;
+      const standing = now === undefined ? firstStanding(destination, member.state) : now.standing;
       return standing === "unchecked-copy" || isPaused({ standing });
     };
     await replaceSeries(member, rng, destination, undefined, isWithheld);

@@ -46,6 +46,16 @@ type Host = MemberWith<"cluster" | "health" | "requests" | "state" | "storage" |
 const tickMs = 1_000;
 const askIntervalMs = 5_000;
 const clockPollMs = 20;
+/** How long a leader that may be a copy waits for the other voters, before it counts as the original. */
+const voterWaitMs = 30_000;
+
+interface SiteCheck {
+  readonly term: number;
+  /** When the first check of this term started. */
+  readonly startedAtMs: number;
+  readonly done: Promise<void>;
+  repeatAtMs: number;
+}
 
 export interface SchedulerParts {
   readonly member: Host;
@@ -71,7 +81,7 @@ export class Scheduler {
   #voters: readonly VoterSite[] = [];
   /** The term in which this leader has made sure that it writes to no destination of an original. */
   #clearedTerm: number | undefined;
-  #siteCheck: { readonly term: number; readonly done: Promise<void>; repeatAtMs: number } | undefined;
+  #siteCheck: SiteCheck | undefined;
 
   constructor(
     private readonly parts: SchedulerParts,
@@ -124,18 +134,20 @@ export class Scheduler {
     const { term } = member.view;
     const last = this.#siteCheck;
     if (last?.term === term && clock.monotonicMs() < last.repeatAtMs) return last.done;
+    const startedAtMs = last?.term === term ? last.startedAtMs : clock.monotonicMs();
     const run = async (): Promise<void> => {
       this.#voters = await askSites();
       if (this.#clearedTerm === term) return;
       await member.linearizable();
-      if (!(await pauseIfCopied(member, rng, this.#voters))) throw refuse("timeout");
+      const isDecided = await pauseIfCopied(member, rng, this.#voters);
+      if (!isDecided && clock.monotonicMs() < startedAtMs + voterWaitMs) return;
       this.#clearedTerm = term;
       this.tick();
     };
     const done = run().finally(() => {
       check.repeatAtMs = clock.monotonicMs() + (this.#clearedTerm === term ? askIntervalMs : 0);
     });
-    const check = { term, done, repeatAtMs: Infinity };
+    const check = { term, startedAtMs, done, repeatAtMs: Infinity };
     this.#siteCheck = check;
     return done;
   }
@@ -181,7 +193,10 @@ export class Scheduler {
   async answer(ask: Ask, only?: string): Promise<Activity[]> {
     if (ask === "activity") return this.activity();
     const { member } = this.parts;
-    if (member.view.isLeader && this.#clearedTerm !== member.view.term) await this.#checkSites();
+    while (member.view.isLeader && !member.stopping && this.#clearedTerm !== member.view.term) {
+      await this.#checkSites();
+      if (this.#clearedTerm !== member.view.term) await member.pause(tickMs);
+    }
     this.tick();
     const asked = [...this.#runners].filter(([destination]) => destination === (only ?? destination));
     const refused = this.#refusals().filter(({ destination }) => destination === (only ?? destination));
@@ -281,6 +296,7 @@ export class Scheduler {
       rng,
       state,
       log: member.log,
+      featureLevel: () => state.featureLevel,
       voters: () => this.#voters,
       pause: (durationMs) => member.pause(durationMs),
       yield: () => member.yield(),
