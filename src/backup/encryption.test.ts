@@ -49,7 +49,7 @@ test("files are encrypted, and are verified as far as the identities allow", asy
   const { cluster, runner } = await backedUp();
   for (const [path, file] of cluster.files) {
     expect(file.includes("marked")).toBe(false);
-    if (!path.endsWith(".json")) expect(file.toString("latin1")).toStartWith("age-encryption.org/v1\n");
+    if (!/^lease-|\.json$/.test(path)) expect(file.toString("latin1")).toStartWith("age-encryption.org/v1\n");
   }
   expect((await cluster.contents()).backups[0]).not.toHaveProperty("hashkv");
   await runner.check(true);
@@ -196,7 +196,8 @@ test("an unencrypted upload stops when recipients are set, and a blocked leader 
   await runner.tick();
   await runner.tick();
   expect((await cluster.contents()).backups).toMatchObject([{ encryption: {} }]);
-  expect(cluster.files.size).toBe(2);
+  // The snapshot, its manifest and the lease.
+  expect(cluster.files.size).toBe(3);
 });
 
 test("a new leader continues its own encrypted log, but not that of a copy", async () => {
