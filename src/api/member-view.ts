@@ -15,6 +15,8 @@ export interface Identification {
    * promise, which must be awaited. Otherwise it returns undefined.
    */
   settle(credentials: Credentials): Promise<void> | undefined;
+  /** Whether this is the admin token of a standby that requires it for RPCs, although authentication is off. */
+  readonly isStandbyToken?: ((token: string) => boolean) | undefined;
 }
 
 /** What the APIs need to know about the member to decide whether to admit a call. */

@@ -215,8 +215,8 @@ export const refusals = {
   standbyPasswords: unavailable(
     "keelson: password logins are suspended until this standby has copied its source's passwords; use a certificate, or retry later. If the source has been unreachable for 30 s, log in as root over loopback",
   ),
-  standbyUnprotected: failedPrecondition(
-    "keelson: the source of this standby requires credentials, so only loopback clients are served; use --secure, enable authentication, or require client certificates on all listeners",
+  standbyClosed: failedPrecondition(
+    "keelson: the source of this standby requires credentials; pass the standby's admin token, by default the file admin-token in its data directory, as --token-file. For other clients and for a promotion, enable authentication on the standby, or restart it with --secure or --client-cert-auth",
   ),
   authRequired: failedPrecondition(
     "keelson: authentication cannot be disabled, because the member runs with --secure",

@@ -25,7 +25,7 @@ export interface ClientOptions extends DialOptions {
   /** URLs (http, https, unix, unixs), tried in this order. */
   readonly endpoints: readonly string[];
   readonly login?: Login | undefined;
-  /** Returns the content of `--token-file`. A JWT takes precedence over `login`; the admin token works only in REST. */
+  /** Returns the content of `--token-file`. A JWT takes precedence over `login`. Only a standby accepts the admin token in an RPC. */
   readonly token?: (() => string) | undefined;
   /** If set, a call is retried until its timeout, as in etcdctl. Otherwise each endpoint is tried once. */
   readonly waitsForServer?: boolean;
@@ -174,7 +174,7 @@ export class GrpcClient {
   }
 
   #tokenFor({ timeoutMs, signal }: CallOptions): Promise<string> | string {
-    const { login } = this.options;
+    const { login, tls } = this.options;
     const given = this.options.token?.();
     if (given !== undefined && isJwt(given)) {
       if (given.length <= tokenCharactersMax) return given;
@@ -183,7 +183,8 @@ export class GrpcClient {
         `the token in ${flagName("token-file", this.options.flagNames)} exceeds the limit of 16 KiB; configure the identity provider to include fewer groups or claims`,
       );
     }
-    if (login === undefined) return "";
+    // A server ignores the certificate of a call that has a token.
+    if (login === undefined) return (tls?.certFile ?? tls?.secrets) === undefined ? (given ?? "") : "";
     return (this.#token ??= this.call("authenticate", login, { timeoutMs, signal }).then(
       ({ token }) => token,
       (error: unknown) => {

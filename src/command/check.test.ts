@@ -156,6 +156,22 @@ test("--secure warns that allowed names do not make a certificate mandatory", ()
 });
 
 test.each([
+  ["--listen-peer-urls=http://10.0.0.1:2380", "http://10.0.0.1:2380"],
+  ["--initial-cluster=default=http://localhost:2380,b=http://localhost:2390", "http://localhost:2380"],
+  ["--join=http://127.0.0.1:12379", "http://localhost:2380"],
+])("a standby of a protected source refuses an open peer port: %s", (flag, url) => {
+  const flags = [flag, "--standby-of=a:2379"];
+  expect(check(flags).code).toBe(0);
+  const command = parseCommandLine(
+    ["--check", ...flags, "--standby-user=root", "--standby-password-file=file"],
+    {},
+  );
+  expect(JSON.stringify(command)).toContain(
+    `--standby-of: the source requires credentials, but anyone who can reach ${url} could read the copy; use --peers with --cluster-secret-file`,
+  );
+});
+
+test.each([
   ["--standby-of=m1=http://a:2379,m2=http://b:2379", "without member names"],
   ["--standby-of=a:2379,b:2380", "peer port"],
   ["--standby-of=/var/backups/keelson", "use --restore-from"],

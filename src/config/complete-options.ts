@@ -29,6 +29,7 @@ import {
 import { dataDirectoryOf, storedMemberOf } from "./rules/data-directory";
 import { refusePrioritiesWithoutName, refuseShortElectionTimeout } from "./rules/elections";
 import { logRotationOf, warnOfUnusedAuditRotation } from "./rules/log-files";
+import { refuseOpenStandbyPeers } from "./rules/standby-peers";
 import { autoCompactionOf, quotaBytesOf, quotaCompactionKeepMsOf, warnOfUnsyncedLog } from "./rules/storage";
 import { checkSecureFlags } from "./secure-flags";
 import type { ManagedOptions, ServerOptions } from "./server-options";
@@ -152,6 +153,7 @@ export function buildOptions(
     metrics: values.metrics,
     tracing: readTracingSettings(values, environment, shown, warnings),
   };
+  refuseOpenStandbyPeers(options, flags);
   return {
     ...options,
     effectiveFlags: effectiveFlagsOf(flags, options),

@@ -38,6 +38,11 @@ export function hasTls({ scheme }: Endpoint): boolean {
   return scheme === "https" || scheme === "unixs";
 }
 
+/** True when a listener accepts connections without a client certificate. */
+export function admitsAnyone(endpoint: Endpoint, tls: TlsSettings | undefined): boolean {
+  return !hasTls(endpoint) || tls?.needsClientCertificate !== true;
+}
+
 /** True when only clients on this machine can connect. */
 export function isLoopback({ host }: Pick<Endpoint, "host">): boolean {
   return isLoopbackHost(host);

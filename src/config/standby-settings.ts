@@ -1,4 +1,5 @@
 /** Reads `--standby-of` and the credentials for that source. */
+import { join } from "node:path";
 import { attempt, withContext } from "../base/attempt";
 import { onlySecretOf, readSmallFile } from "../base/files/secret-file";
 import type { Login } from "../client/grpc-client";
@@ -56,6 +57,15 @@ export function readStandbySettings(
 /** The usual error for an invalid endpoint would repeat the password. */
 function mayBeLogin(item: string): boolean {
   return /^[^:/]+:(?!\/\/)/.test(item) && attempt(() => parseClientEndpoints(item)) === undefined;
+}
+
+export function hasCredentials(settings: StandbySettings | undefined): boolean {
+  return (settings?.login ?? settings?.tls.certFile) !== undefined;
+}
+
+/** Where a standby writes the admin token that it makes for itself. */
+export function standbyTokenFileOf(dataDirectory: string): string {
+  return join(dataDirectory, "admin-token");
 }
 
 export function readStandbyLogin({ login }: StandbySettings): Login | undefined {

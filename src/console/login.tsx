@@ -83,7 +83,8 @@ export function loginPage(
           help={
             needsUser ? undefined : (
               <>
-                The contents of the server's <code class="nowrap">--admin-token-file</code>.
+                The contents of the server's <code class="nowrap">--admin-token-file</code>. On a standby, the
+                default is <code class="nowrap">admin-token</code> in the data directory.
               </>
             )
           }

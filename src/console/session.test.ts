@@ -24,10 +24,7 @@ function world(keys: string[]) {
     signOut: async ({ id }) => signedOut.add(id).has(id),
   };
   const member = (token = "a-token-of-sixteen-characters") => {
-    const access = new AdminAccess(
-      token === undefined ? undefined : { value: token },
-      logins as unknown as HttpLogins,
-    );
+    const access = new AdminAccess(() => token, logins as unknown as HttpLogins);
     return new Sessions(access, "0123456789abcdef", () => now.minutes * 60_000, shared);
   };
   const sessions = member();
@@ -116,7 +113,12 @@ test("a long admin-token session is invalidated when authentication is enabled",
 
 test("without authentication, the session of an open page ends when the admin token is replaced", async () => {
   const token = { value: "a-token-of-sixteen-characters" };
-  const sessions = new Sessions(new AdminAccess(token), "0123456789abcdef", () => 0, {} as SessionSharing);
+  const sessions = new Sessions(
+    new AdminAccess(() => token.value),
+    "0123456789abcdef",
+    () => 0,
+    {} as SessionSharing,
+  );
   const { cookie } = await sessions.ofToken("http://a");
   const session = sessions.of(cookiesOf(cookie), "http://a");
   expect(sessions.callerOf(session)?.kind).toBe("admin");

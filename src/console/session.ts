@@ -11,6 +11,7 @@
  */
 import { createHmac, hash, randomBytes } from "node:crypto";
 import type { TLSSocket } from "node:tls";
+import { sameText } from "../base/crypto/same-text";
 import { admin, type Caller } from "../api/caller";
 import type { Identity } from "../service/auth/oidc/identity";
 import { remember } from "../service/auth/remember";
@@ -21,7 +22,6 @@ import {
   cookieValueOf,
   isSignedWith,
   parseLogin,
-  sameText,
   type SignedLogin,
   signLogin,
   userBytesMax,

@@ -1,5 +1,6 @@
 /** A login that is stored in its cookie and signed, so that every member with the key can verify it. */
-import { createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac } from "node:crypto";
+import { sameText } from "../base/crypto/same-text";
 import { attempt } from "../base/attempt";
 import { type Identity, parseIdentity } from "../service/auth/oidc/identity";
 import type { SessionIdentity } from "../service/auth/shared-sessions";
@@ -17,11 +18,6 @@ type Claims = Omit<SignedLogin, "signature">;
 const cookiePattern = /^([\w-]{24})\.(\d{1,15})\.(\d{1,15})\.([\w-]*)\.([\w-]{43})(?:\.([\w-]+))?$/;
 /** Browsers drop cookies above 4 KiB. */
 export const userBytesMax = 2_048;
-
-export function sameText(one: string, other: string): boolean {
-  const [a, b] = [Buffer.from(one), Buffer.from(other)];
-  return a.length === b.length && timingSafeEqual(a, b);
-}
 
 /** `stamp` stands for the password or admin token. It is signed but not sent, so a change invalidates the cookie. */
 export function signLogin(claims: Claims, key: string, stamp: string): SignedLogin {

@@ -42,6 +42,8 @@ export interface CheckFacts {
   /** True if the target imports records, and false if it is written through etcd's API. */
   readonly takesRecords: boolean;
   readonly hasNoSpaceAlarm: boolean;
+  /** An endpoint at which anyone could read the copy, although the source requires credentials. */
+  readonly openEndpoint?: string | undefined;
   /** The source's largest key, if the target rejects a put of that size. */
   readonly oversizedKey: KeySize | undefined;
   /** Undefined if the target keeps its users: the source has no users or roles, and no interrupted run has copied any. */
@@ -55,6 +57,7 @@ export interface CheckFacts {
 /** Returns the first reason not to start. Losses come last, so that the user confirms one only if nothing else is wrong. */
 export function startRefusal(facts: CheckFacts): string | undefined {
   return (
+    targetIsOpen(facts) ??
     targetIsFull(facts) ??
     userCannotGetPassword(facts) ??
     targetCannotImportUsers(facts) ??
@@ -63,6 +66,11 @@ export function startRefusal(facts: CheckFacts): string | undefined {
     keyCannotBeWritten(facts) ??
     unconfirmedLoss(facts)
   );
+}
+
+function targetIsOpen({ openEndpoint }: CheckFacts): string | undefined {
+  if (openEndpoint === undefined) return undefined;
+  return `--to: the source requires a client certificate, but anyone who can reach ${openEndpoint} could read the copy; enable authentication on the target, or restart it with --secure or --client-cert-auth`;
 }
 
 /** A cluster with this alarm accepts no further data. */

@@ -6,6 +6,7 @@ import type { EtcdDatabase } from "../storage/etcd-files/database";
 import { type CheckFacts, type EarlierFacts, findingsOf, type KeySize, startRefusal } from "./check-rules";
 import type { TargetChoice } from "./choose-target";
 import { keyText } from "./losses";
+import { newlyOpenEndpointOf } from "./open-access";
 import { type Report, reportOn } from "./report";
 import { type Generations, revocationsReport } from "./revocations";
 import { hasSameAuth } from "./source";
@@ -67,6 +68,8 @@ async function gatherFacts(
   const facts: CheckFacts = {
     takesRecords,
     hasNoSpaceAlarm: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
+    // Authentication is copied before the keys, but the need for a certificate is not.
+    openEndpoint: auth?.enabled ? undefined : await newlyOpenEndpointOf(source, store),
     oversizedKey,
     access: auth && {
       source: auth,

@@ -19,7 +19,7 @@ function statusOf(
 
 describe("without a token", () => {
   test("local callers are accepted, and remote ones are rejected", () => {
-    const access = new AdminAccess(undefined);
+    const access = new AdminAccess(() => undefined);
     for (const address of ["127.0.0.1", "127.8.9.10", "::1", "::ffff:127.0.0.1", undefined]) {
       expect([address, statusOf(access, address)]).toEqual([address, 200]);
     }
@@ -29,14 +29,14 @@ describe("without a token", () => {
   });
 
   test("a forwarded request is treated as remote, whichever proxy forwarded it", () => {
-    const access = new AdminAccess(undefined);
+    const access = new AdminAccess(() => undefined);
     for (const name of ["forwarded", "x-forwarded-for", "x-real-ip", "via", "cf-connecting-ip"]) {
       expect([name, statusOf(access, "127.0.0.1", { [name]: "" })]).toEqual([name, 403]);
     }
   });
 
   test("only HTTP/1.0 combined with Connection: close indicates a proxy", () => {
-    const access = new AdminAccess(undefined);
+    const access = new AdminAccess(() => undefined);
     for (const connection of ["close", "Close", "x, close"]) {
       expect(statusOf(access, "127.0.0.1", { connection }, "1.0")).toBe(403);
     }
@@ -50,7 +50,7 @@ describe("with a token", () => {
   const token = "a-token-of-some-length";
 
   test("only callers with the token are accepted, from any address", () => {
-    const access = new AdminAccess({ value: token });
+    const access = new AdminAccess(() => token);
     expect(statusOf(access, "10.0.0.1", { authorization: `Bearer ${token}` })).toBe(200);
     expect(
       statusOf(access, "10.0.0.1", { authorization: `bearer  ${token}`, "x-forwarded-for": "1.2.3.4" }),
@@ -70,7 +70,7 @@ describe("with a token", () => {
   });
 
   test("guessing is throttled", () => {
-    const access = new AdminAccess({ value: token });
+    const access = new AdminAccess(() => token);
     const statuses = Array.from({ length: 20 }, (_, at) =>
       statusOf(access, "10.0.0.1", { authorization: `Bearer guess-${at}` }),
     );

@@ -37,6 +37,7 @@ import { createRpcApis } from "./rpc-apis";
 import { RuntimeMonitor } from "./runtime-monitor";
 import { createServices } from "./services";
 import { SlowCallLog } from "./slow-calls";
+import type { StandbyGuard } from "./standby/guard";
 import type { ServerEnds } from "./start-member";
 
 /** How long unary calls may take to finish when the server stops. The whole stop may take 10 s. */
@@ -50,6 +51,7 @@ export interface Server {
   readonly clientUrls: readonly string[];
   /** The URLs of console and REST. They differ from the client URLs when HTTP/1.1 has its own ports. */
   readonly consoleUrls: readonly string[];
+  readonly guard: Pick<StandbyGuard, "isClosed" | "ownTokenFile">;
   /** The REST API, for in-process calls. */
   readonly rest: RestApi;
   /**
@@ -89,7 +91,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const { options, log, member, metrics, ports, ends } = parts;
   const audit = createAuditLog(parts);
   auditSteps(member.managed, audit);
-  const { auth, services, methods, health, access, logins, standby } = createServices(
+  const { auth, services, methods, health, access, logins, standby, guard } = createServices(
     member,
     options,
     ports,
@@ -110,7 +112,13 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
   await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
   void standby.run();
-  const exposure = exposureOf(options, access.enabled, deploymentOf(parts.measures.settings));
+  // A standby writes its token at the first use, and the operator needs it before that.
+  guard.adminToken();
+  const exposure = exposureOf(
+    options,
+    access.enabled || guard.isClosed,
+    deploymentOf(parts.measures.settings),
+  );
   if (exposure !== undefined) log.warn("this member is not protected from other machines", exposure);
 
   const meter = createMeter(parts, access);
@@ -142,7 +150,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
       connections: () => openConnections(ports),
       takeStallMs: () => monitor.takeStallMs(),
     },
-    adminToken: ports.adminToken,
+    guard,
     guardedDestinations: () => guardedDestinations(options, ports.applyFile?.onDisk),
     passwordFiles: ports.applyFile?.passwordFiles,
   });
@@ -162,6 +170,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     name: ownName(member),
     clientUrls: ports.client.urls,
     consoleUrls: (ports.http ?? ports.client).urls,
+    guard,
     rest,
     async stop() {
       isStopping = true;

@@ -1,5 +1,6 @@
 /** Detects listeners that other machines can reach without authentication or TLS, for a warning. */
 import {
+  admitsAnyone,
   type Endpoint,
   hasTls,
   isLoopback,
@@ -10,20 +11,16 @@ import { type Deployment, tlsAdvice } from "../service/deployment/advice";
 
 const outside = (endpoints: readonly Endpoint[]) => endpoints.filter((endpoint) => !isLoopback(endpoint));
 const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined) =>
-  endpoints.find((endpoint) => !hasTls(endpoint) || tls?.needsClientCertificate !== true);
+  endpoints.find((endpoint) => admitsAnyone(endpoint, tls));
 
 /** A client listener that admits other machines without credentials, unless authentication is enabled. */
-export function openClientEndpointOf(options: ServerOptions): Endpoint | undefined {
+function openClientEndpointOf(options: ServerOptions): Endpoint | undefined {
   const http = options.hasPasswordListeners ? [] : options.listenClientHttpEndpoints;
   return unchecked(outside([...options.listenClientEndpoints, ...http]), options.clientTls);
 }
 
 /** A peer listener at which other machines can act as a member without credentials. */
-export function openPeerEndpointOf({
-  managed,
-  listenPeerEndpoints,
-  peerTls,
-}: ServerOptions): Endpoint | undefined {
+function openPeerEndpointOf({ managed, listenPeerEndpoints, peerTls }: ServerOptions): Endpoint | undefined {
   return managed?.secretFile === undefined ? unchecked(outside(listenPeerEndpoints), peerTls) : undefined;
 }
 
@@ -33,11 +30,11 @@ export function openPeerEndpointOf({
  */
 export function exposureOf(
   options: ServerOptions,
-  hasUsers: boolean,
+  needsLogin: boolean,
   deployment: Deployment,
 ): { risk: string; fix: string } | undefined {
   const clients = outside([...options.listenClientEndpoints, ...options.listenClientHttpEndpoints]);
-  const open = hasUsers ? undefined : openClientEndpointOf(options);
+  const open = needsLogin ? undefined : openClientEndpointOf(options);
   const plain = clients.find((endpoint) => !hasTls(endpoint));
   const peers = outside(options.listenPeerEndpoints);
   const hasSecret = options.managed?.secretFile !== undefined;

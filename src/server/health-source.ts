@@ -57,7 +57,8 @@ export function healthSource(member: Member): HealthSource {
  * /debug/vars may quote the configuration.
  */
 export function isOpenToAll(member: Member): boolean {
-  return member.hasData && !member.calls.isStarting && !member.state.auth.enabled;
+  if (!member.hasData || member.calls.isStarting) return false;
+  return !member.state.auth.enabled && member.state.standby.active?.needsCredentials !== true;
 }
 
 export function versionsOf(member: Member, undecided?: string): Versions {

@@ -57,6 +57,7 @@ import { SharedSessions } from "../service/auth/shared-sessions";
 import { Relay } from "../service/relay";
 import { deploymentOf } from "../service/deployment/advice";
 import { exposureOf } from "./exposure";
+import type { StandbyGuard } from "./standby/guard";
 import { readLogTail } from "./process/log-tail";
 import { MemberLogs } from "../service/status/recent-log";
 
@@ -82,7 +83,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
   readonly guardedDestinations: () => readonly string[];
-  readonly adminToken: { readonly value: string } | undefined;
+  readonly guard: StandbyGuard;
 }
 
 /** The options that all HTTP listeners share. The listener for --listen-metrics-urls needs no others. */
@@ -101,7 +102,7 @@ export function httpApiBasics({ options, log, member, metrics }: HttpApiBasics) 
 
 export function createHttpApis(parts: HttpApiParts) {
   const { options, log, fatal, member, admission, services, logins, gateway } = parts;
-  const { meter, activity, measures, adminToken } = parts;
+  const { meter, activity, measures, guard } = parts;
   const { snapshots } = services;
   const bootId = `${hexId(member.id)}-${Date.now().toString(36)}`;
   const wallMs = () => systemClock.wallMs();
@@ -116,7 +117,14 @@ export function createHttpApis(parts: HttpApiParts) {
   const status = new ClusterStatus(
     member,
     systemClock,
-    { ...measures, checkIssuers, backupHealth },
+    {
+      ...measures,
+      checkIssuers,
+      backupHealth,
+      get posture() {
+        return { ...measures.posture, ...(guard.isClosed && { adminToken: true, closedStandby: true }) };
+      },
+    },
     activity,
   );
   showConditions(parts.metrics, () => status.scrapedConditions());
@@ -159,7 +167,7 @@ export function createHttpApis(parts: HttpApiParts) {
     undeletes: new Undeletes({ member, kv: services.kv, jobs, previews, backups }),
   };
   reportPriorityTransfers(member, parts.audit, parts.metrics, log);
-  const access = new AdminAccess(adminToken, logins);
+  const access = new AdminAccess(() => guard.adminToken(), logins);
   const rate = new RateLimit({ requestsPerSecond: options.restRequestsPerSecond });
   const waiting = new WaitingAnswers();
   const rest = new HttpRestHandler(
@@ -190,7 +198,7 @@ export function createHttpApis(parts: HttpApiParts) {
         "Clients and members share a CA": measures.sharedCa(),
         "This member is not protected from other machines": exposureOf(
           options,
-          logins.enabled,
+          logins.enabled || guard.isClosed,
           deploymentOf(measures.settings),
         ),
       }).flatMap(([title, warning]) => (warning === undefined ? [] : [{ title, ...warning }])),

@@ -28,6 +28,7 @@ import { watchBackendOf } from "../service/watch/watch-backend";
 import { systemClock } from "../base/system";
 import { StoredSnapshots } from "../service/snapshots/stored-snapshots";
 import { StandbyTakeover } from "../service/standby/takeover";
+import { StandbyGuard } from "./standby/guard";
 import { createStandby } from "./standby/standby";
 
 /** Creates the services, and the method table that gRPC and the gateway use. */
@@ -48,12 +49,14 @@ export function createServices(
   const issuers = new Issuers(member, log, ownSecretFiles(options));
   member.conditions.add(() => issuers.condition());
   const requiresAuth = options.managed?.isSecure === true;
+  const guard = new StandbyGuard(member, options, adminToken, log);
   const access = new Access(member, {
     audit,
     isRequired: requiresAuth,
     issuers,
     tokenTtlMs: options.tokenTtlMs,
     jwt,
+    isStandbyToken: (token) => guard.admits(token),
   });
   const heldCalls = new HeldCalls(member, access.root);
   const watching = watchBackendOf(member, audit, heldCalls);
@@ -98,10 +101,11 @@ export function createServices(
     auth,
     services,
     methods: withAudit(
-      standby.guard.guard(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods)),
+      guard.guard(heldCalls.guard(requiresAuth ? withPrivateReflection(methods) : methods)),
       audit,
     ),
     standby: standby.supervisor,
+    guard,
     health,
     access,
     logins: new HttpLogins(member, access, options.namesUsers, issuers, adminToken),

@@ -19,20 +19,21 @@ export interface StatusJson {
   readonly destinations: readonly DestinationJson[];
 }
 
-export async function backupStatus(url: string): Promise<StatusJson> {
-  return (await (await fetch(`${url}/api/v1/backups/status`)).json()) as StatusJson;
+export async function backupStatus(url: string, headers = {}): Promise<StatusJson> {
+  return (await (await fetch(`${url}/api/v1/backups/status`, { headers })).json()) as StatusJson;
 }
 
 export function untilEachDestination(
   url: string,
   what: string,
   holds: (one: DestinationJson) => boolean,
+  headers = {},
 ): Promise<void> {
   return untilAnswered(
     what,
     async () => {
       await Bun.sleep(50);
-      const { destinations } = await backupStatus(url);
+      const { destinations } = await backupStatus(url, headers);
       return destinations.length > 0 && destinations.every(holds);
     },
     // A recovered cluster first waits up to 45 s.
@@ -40,8 +41,8 @@ export function untilEachDestination(
   );
 }
 
-export function untilBackedUp(url: string): Promise<void> {
-  return untilEachDestination(url, "there is a backup", ({ newest }) => newest !== undefined);
+export function untilBackedUp(url: string, headers = {}): Promise<void> {
+  return untilEachDestination(url, "there is a backup", ({ newest }) => newest !== undefined, headers);
 }
 
 export function untilPaused(url: string): Promise<void> {
@@ -54,9 +55,14 @@ export function seriesIn(folder: string): string[] {
 }
 
 /** Waits until everything that was written before this call is archived. */
-export function untilArchived(url: string): Promise<void> {
+export function untilArchived(url: string, headers = {}): Promise<void> {
   const now = new Date().toISOString();
-  return untilEachDestination(url, "the log is archived", ({ archivedUntil = "" }) => archivedUntil > now);
+  return untilEachDestination(
+    url,
+    "the log is archived",
+    ({ archivedUntil = "" }) => archivedUntil > now,
+    headers,
+  );
 }
 
 export function setSchedule(url: string, schedule: object): Promise<Response> {

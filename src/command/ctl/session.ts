@@ -211,12 +211,10 @@ export class Session extends Printer {
     if (wasRefused(refusal, "authFailed")) return "check the user name and password";
     if (wasRefused(refusal, "noPasswordUser"))
       return "pass the user's certificate with --cert and --key instead of --user";
-    const lacksLogin =
-      wasRefused(refusal, "userEmpty") && user === undefined && this.line.arguments[0] !== "";
-    if (!lacksLogin) return undefined;
-    return this.line.given("token-file")
-      ? "the content of --token-file is not a JWT, and the admin token works only for REST; correct the file, or pass --user"
-      : "authentication required; pass --user";
+    if (user !== undefined || this.line.arguments[0] === "") return undefined;
+    if (this.line.given("token-file") && wasRefused(refusal, "userEmpty", "invalidAuthToken"))
+      return "the content of --token-file is not a JWT, and the admin token works only for REST; correct the file, or pass --user";
+    return wasRefused(refusal, "userEmpty") ? "authentication required; pass --user" : undefined;
   }
 }
 

@@ -396,6 +396,8 @@ function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsU
       </li>
       {needsUser ? (
         <li>Authentication is required for all clients</li>
+      ) : of.closedStandby ? (
+        <li>All clients need the admin token, because the source requires credentials</li>
       ) : of.adminToken ? (
         <li>The console and REST API require the admin token</li>
       ) : (
@@ -404,7 +406,9 @@ function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsU
           nginx or HAProxy, set <code class="nowrap">--admin-token-file</code>.
         </li>
       )}
-      {!needsUser && <li class="muted">Authentication is disabled: clients have full access</li>}
+      {!needsUser && !of.closedStandby && (
+        <li class="muted">Authentication is disabled: clients have full access</li>
+      )}
     </ul>
   );
 }

@@ -10,6 +10,7 @@ function greets(...flags: string[]): string {
   const http = command.options.listenClientHttpEndpoints.map(({ url }) => url);
   return greeting(command.options, {
     name: "m1",
+    guard: { isClosed: false, ownTokenFile: undefined },
     clientUrls,
     consoleUrls: http.length > 0 ? http : clientUrls,
   });

@@ -10,21 +10,23 @@ import { keelsonVersion } from "../../base/version";
 
 export function greeting(
   options: ServerOptions,
-  { name, clientUrls, consoleUrls }: Pick<Server, "name" | "clientUrls" | "consoleUrls">,
+  { name, clientUrls, consoleUrls, guard }: Pick<Server, "name" | "clientUrls" | "consoleUrls" | "guard">,
   hasUsers = false,
 ): string {
   const [url] = clientUrls;
   // When started by npm from a source checkout, `keelson` is not on the user's PATH.
   const program = process.env["npm_lifecycle_event"] === undefined ? "keelson" : "npx keelson";
+  const tokenFile = guard.ownTokenFile ?? options.adminTokenFile;
+  const ctl = `${program} ctl --endpoints=${dialable(url!)}${certificateFlags(options, url!)}`;
+  const [command, accessLines] = guard.isClosed
+    ? [`${ctl} --token-file=${shellQuoted(tokenFile!)} ls`, [`anyone with the admin token in ${tokenFile}`]]
+    : [`${ctl} put greeting hello`, access(options, hasUsers)];
   const rows = [
     ["Member", name],
     ["Data", resolve(options.dataDirectory)],
     ["Console", consoleAddress(consoleUrls)],
-    [
-      "CLI",
-      `${program} ctl --endpoints=${dialable(url!)}${certificateFlags(options, url!)} put greeting hello`,
-    ],
-    ...access(options, hasUsers).map((line, at) => [at === 0 ? "Access" : "", line]),
+    ["CLI", command],
+    ...accessLines.map((line, at) => [at === 0 ? "Access" : "", line]),
   ];
   const lines = rows.map(([label = "", text = ""]) => `  ${label.padEnd(9)}${text}\n`);
   return `\nKeelson ${keelsonVersion}\n\n${lines.join("")}\n`;

@@ -1,28 +1,61 @@
 /**
- * Keeps a standby from serving a protected source's data to other machines without credentials. It covers gRPC and the
- * gateway. REST and the console never admit such callers (`transport/http/access/admin-access.ts`).
+ * Keeps a standby from being easier to read than its source. If the source requires credentials and a listener of this
+ * member does not, the member has an admin token. While authentication is disabled, every API requires it.
  */
 import type { Call } from "../../api/call";
 import type { BoundMethod, BoundMethods } from "../../api/methods";
+import { sameText } from "../../base/crypto/same-text";
 import { refuse } from "../../base/errors";
-import type { ServerOptions } from "../../config/server-options";
+import type { Logger } from "../../base/log";
+import { admitsAnyone, type ServerOptions } from "../../config/server-options";
+import { hasCredentials, standbyTokenFileOf } from "../../config/standby-settings";
 import type { MemberWith } from "../../member/member";
-import { isLocalClient } from "../../member/requests/client-address";
-import { openClientEndpointOf, openPeerEndpointOf } from "../exposure";
+import { openTokenFile } from "./token-file";
 
 export class StandbyGuard {
   readonly #hasOpenListener: boolean;
+  #ownToken: string | undefined;
 
   constructor(
     private readonly member: MemberWith<"state">,
-    options: ServerOptions,
+    private readonly options: ServerOptions,
+    /** From `--admin-token-file`. */
+    private readonly givenToken: { readonly value: string } | undefined,
+    private readonly log: Logger,
   ) {
-    this.#hasOpenListener = openClientEndpointOf(options) !== undefined;
+    const { listenClientEndpoints, listenClientHttpEndpoints, hasPasswordListeners, clientTls } = options;
+    const listeners = [...listenClientEndpoints, ...(hasPasswordListeners ? [] : listenClientHttpEndpoints)];
+    this.#hasOpenListener =
+      options.managed?.isSecure !== true && listeners.some((endpoint) => admitsAnyone(endpoint, clientTls));
   }
 
-  get isRejecting(): boolean {
-    const { standby, auth } = this.member.state;
-    return this.#hasOpenListener && !auth.enabled && standby.active?.needsCredentials === true;
+  /** The flags count too, because the leader records that it needs credentials only after the ports have opened. */
+  get #isProtecting(): boolean {
+    if (!this.#hasOpenListener) return false;
+    const { active } = this.member.state.standby;
+    return active !== undefined && (active.needsCredentials === true || hasCredentials(this.options.standby));
+  }
+
+  /** Whether callers need the admin token or a client certificate, although authentication is disabled. */
+  get isClosed(): boolean {
+    return this.#isProtecting && !this.member.state.auth.enabled;
+  }
+
+  /** The file of the token that the member makes itself. Undefined while there is no such token. */
+  get ownTokenFile(): string | undefined {
+    const hasOwnToken = this.givenToken === undefined && this.#isProtecting;
+    return hasOwnToken ? standbyTokenFileOf(this.options.dataDirectory) : undefined;
+  }
+
+  /** The member's current admin token, if it has one. */
+  adminToken(): string | undefined {
+    const file = this.ownTokenFile;
+    return file === undefined ? this.givenToken?.value : (this.#ownToken ??= openTokenFile(file, this.log));
+  }
+
+  /** Whether `token` opens the RPCs. On other members, the admin token works only for REST and the console. */
+  admits(token: string): boolean {
+    return this.isClosed && sameText(token, this.adminToken()!);
   }
 
   /** Methods that read no keys are guarded too, because a caller could otherwise make itself root. */
@@ -34,12 +67,12 @@ export class StandbyGuard {
   }
 
   #rejects(call: Call): boolean {
-    return this.isRejecting && !isLocalClient(call.remote);
+    return this.isClosed && call.caller.kind === "nobody";
   }
 
   #guarded(bound: BoundMethod): BoundMethod {
     const { method } = bound;
-    const rejection = () => Promise.reject(refuse("standbyUnprotected"));
+    const rejection = () => Promise.reject(refuse("standbyClosed"));
     if (bound.kind === "unary")
       return {
         method,
@@ -52,13 +85,4 @@ export class StandbyGuard {
       handle: (stream, call) => (this.#rejects(call) ? rejection() : bound.handle(stream, call)),
     };
   }
-}
-
-/** Anyone who can act as a member can fetch all data, so such a leader must not copy a source that requires credentials. */
-export function requireProtectedPeers(options: ServerOptions): void {
-  const open = openPeerEndpointOf(options);
-  if (open === undefined || (options.standby?.login ?? options.standby?.tls.certFile) === undefined) return;
-  throw new Error(
-    `the source requires credentials, but anyone who can reach ${open.url} could read the copy; use --cluster-secret-file or --peer-client-cert-auth`,
-  );
 }

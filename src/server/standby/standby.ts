@@ -9,8 +9,6 @@ import { sourceCondition } from "../../service/standby/source-report";
 import { standbyCondition, standbyStatusOf } from "../../service/standby/status";
 import { StandbySupervisor } from "../../service/standby/supervisor";
 import { runInWorker } from "./engine-thread";
-import { requireProtectedPeers, StandbyGuard } from "./guard";
-import { warnOfLockout } from "./lockout";
 
 export function createStandby(
   member: Member,
@@ -24,14 +22,8 @@ export function createStandby(
     member,
     log,
     storeSnapshot,
-    runEngine:
-      settings &&
-      (async (host, signal) => {
-        requireProtectedPeers(options);
-        await runInWorker({ settings, dataDirectory }, host, signal);
-      }),
+    runEngine: settings && ((host, signal) => runInWorker({ settings, dataDirectory }, host, signal)),
   });
-  const guard = new StandbyGuard(member, options);
   member.conditions.add(() =>
     standbyCondition({
       record: member.state.standby.record,
@@ -39,7 +31,6 @@ export function createStandby(
       hasSource: supervisor.hasSource,
       activity: member.view.isLeader ? supervisor.activity : undefined,
       hasLeader: member.view.leader !== noMember,
-      isUnprotected: guard.isRejecting,
       nowMs: member.logTimeMs(),
     }),
   );
@@ -48,6 +39,5 @@ export function createStandby(
     const isReporting = active !== undefined && member.view.isLeader;
     return isReporting ? sourceCondition(active.sourceReport, member.logTimeMs()) : undefined;
   });
-  warnOfLockout(member, options, log);
-  return { supervisor, guard, storeSnapshot };
+  return { supervisor, storeSnapshot };
 }

@@ -34,6 +34,7 @@ export interface AccessOptions {
   readonly isRequired?: boolean;
   /** Verifies the tokens of identity providers. */
   readonly issuers?: Issuers;
+  readonly isStandbyToken?: Identification["isStandbyToken"];
 }
 
 const unknownToken: Caller = { ...nobody, hasBadToken: true };
@@ -42,6 +43,7 @@ const tokenLetters = 16;
 
 export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly isRequired: boolean;
+  readonly isStandbyToken: Identification["isStandbyToken"];
   readonly #member: Host;
   readonly #simple: SimpleTokens;
   readonly #stored: StoredTokens;
@@ -58,6 +60,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   constructor(member: Host, options: AccessOptions) {
     this.isRequired = options.isRequired ?? false;
+    this.isStandbyToken = options.isStandbyToken;
     this.#member = member;
     this.#audit = options.audit ?? noAudit;
     this.#issuers = options.issuers;

@@ -16,7 +16,6 @@ test.each([
       hasSource: true,
       activity: { kind: "problem", text: "the standby cannot store what it receives" },
       hasLeader: true,
-      isUnprotected: false,
       nowMs: accessReadAtMs + ageMs,
     })!;
     expect(text).toContain("cannot store");

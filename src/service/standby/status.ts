@@ -106,8 +106,6 @@ export interface ConditionFacts {
   /** Undefined if this member is not the leader. */
   readonly activity: Activity | undefined;
   readonly hasLeader: boolean;
-  /** This member refuses other machines, because they would need no credentials. */
-  readonly isUnprotected: boolean;
   readonly nowMs: number;
 }
 
@@ -117,13 +115,12 @@ export function standbyCondition(facts: ConditionFacts): Condition | undefined {
   if (record === undefined || status === undefined)
     return facts.hasSource && record?.role !== "promoted" ? hasOwnData : undefined;
   if (!facts.hasSource) return lacksFlag;
-  const ofMember = facts.isUnprotected ? unprotected : undefined;
-  if (activity === undefined && facts.hasLeader) return ofMember;
+  if (activity === undefined && facts.hasLeader) return undefined;
   if (!keepsUp(status)) {
     const condition = notKeepingUp(record, status, activity?.text ?? "this member has no leader");
     return { ...condition, text: condition.text + staleAccessText(record, facts.nowMs) };
   }
-  return ofMember ?? keepingUp(record, status, facts);
+  return keepingUp(record, status, facts);
 }
 
 const hasOwnData = failed(
@@ -136,12 +133,6 @@ const lacksFlag = failed(
   "The cluster is a standby, but this member has no --standby-of, so nothing is copied while it is the leader.",
   "Set the flag on every member. To make the cluster writable, promote it with keelson migrate.",
 );
-const unprotected = failed(
-  "standby",
-  "Clients on other machines are rejected, because the source requires credentials and this member does not.",
-  "Use --secure, enable authentication, or require client certificates on all listeners.",
-);
-
 /** Whatever keeps the standby from reading the source's users may be hidden behind another cause. */
 function staleAccessText({ access, accessReadAtMs }: StandbyRecord, nowMs: number): string {
   const readAtMs = Math.max(accessReadAtMs ?? 0, access?.passwords?.atMs ?? 0);

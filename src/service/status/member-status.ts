@@ -44,6 +44,8 @@ const PostureShape = Type.Object({
   peerTls: Type.Boolean(),
   /** The console and REST require the admin token. */
   adminToken: Type.Boolean(),
+  /** This standby requires the admin token on every API, because its source requires credentials. */
+  closedStandby: Type.Optional(Type.Boolean()),
   /** The client port accepts connections from this machine only. */
   loopbackOnly: Type.Boolean(),
 });

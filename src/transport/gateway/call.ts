@@ -105,7 +105,8 @@ export abstract class GatewayCall extends RpcCall<GatewayCore> implements Client
   }
 
   override get caller(): Caller {
-    if (this.core.admission.callers.enabled) return super.caller;
+    const caller = super.caller;
+    if (this.core.admission.callers.enabled || caller.kind === "admin") return caller;
     // The gateway never logs a client in by its certificate, so the name must not look like that user's.
     const name = this.core.namesClients ? certificateOf(this.request)?.commonName : undefined;
     return unauthenticated(name && `${name} (gateway)`);

@@ -128,46 +128,39 @@ test("the snapshot of a secure standby has the source's authentication setting i
   expect(database.auth().enabled).toBe(true);
 });
 
-isolatedTest(
-  import.meta.path,
-  "a standby of a protected source rejects other machines without credentials",
-  async () => {
-    await using stage = new Stage();
-    for (const words of ["link set lo up", "address add 192.0.2.1/32 dev lo"])
-      runToEnd(["ip", ...words.split(" ")]);
-    const etcd = await stage.own(quickEtcd());
-    await put(stage.client(etcd.url), "key");
-    const url = "http://192.0.2.1:2379";
-    const flags = [
-      `--standby-of=${etcd.url}`,
-      "--listen-client-urls=http://0.0.0.0:2379",
-      `--advertise-client-urls=${url}`,
-    ];
-    const standby = await stage.own(startKeelson({ port: 2379, flags }));
-    const remote = stage.client(url);
-    expect((await contentsOf(remote)).kvs).toHaveLength(1);
+isolatedTest(import.meta.path, "a standby closes when its source starts to require credentials", async () => {
+  await using stage = new Stage();
+  for (const words of ["link set lo up", "address add 192.0.2.1/32 dev lo"])
+    runToEnd(["ip", ...words.split(" ")]);
+  const etcd = await stage.own(quickEtcd());
+  await put(stage.client(etcd.url), "key");
+  const url = "http://192.0.2.1:2379";
+  const flags = [
+    `--standby-of=${etcd.url}`,
+    "--listen-client-urls=http://0.0.0.0:2379",
+    `--advertise-client-urls=${url}`,
+  ];
+  const standby = await stage.own(startKeelson({ port: 2379, flags }));
+  const remote = stage.client(url);
+  expect((await contentsOf(remote)).kvs).toHaveLength(1);
 
-    await enableAuth(stage.client(etcd.url), root.password);
-    await untilCondition(standby.url, "standby", "Clients on other machines are rejected", {}, patienceMs);
-    for (const call of [
-      () => contentsOf(remote),
-      () => remote.stream("snapshot", {}),
-      () => remote.call("userAdd", root),
-    ])
-      expect(await outcomeOf(call())).toContain("only loopback clients");
-    const gateway = await fetch(`${url}/v3/kv/range`, {
-      method: "POST",
-      body: JSON.stringify({ key: btoa("key") }),
-    });
-    expect(await gateway.text()).toContain("only loopback clients");
-    expect((await fetch(`${url}/api/v1/kv/key`)).ok).toBe(false);
-    expect((await contentsOf(stage.client(standby.url))).kvs).toHaveLength(1);
-
-    const login = ["--standby-user=root", `--standby-password-file=${fileWith(root.password)}`];
-    const openPeer = await startStandby(stage, etcd.url, [
-      ...login,
-      "--listen-peer-urls=http://192.0.2.1:2380",
-    ]);
-    await untilCondition(openPeer.url, "standby", "anyone who can reach http://192.0.2.1:2380");
-  },
-);
+  await enableAuth(stage.client(etcd.url), root.password);
+  const closed = "the source of this standby requires credentials";
+  await until("it closes", async () => (await outcomeOf(contentsOf(remote))).includes(closed), patienceMs);
+  for (const call of [
+    () => contentsOf(stage.client(standby.url)),
+    () => remote.stream("snapshot", {}),
+    () => remote.call("userAdd", root),
+  ])
+    expect(await outcomeOf(call())).toContain(closed);
+  const gateway = await fetch(`${url}/v3/kv/range`, {
+    method: "POST",
+    body: JSON.stringify({ key: btoa("key") }),
+  });
+  expect(await gateway.text()).toContain(closed);
+  for (const base of [url, standby.url]) expect((await fetch(`${base}/api/v1/kv/key`)).status).toBe(401);
+  const tokenFlag = `--token-file=${join(standby.dataDir, "admin-token")}`;
+  expect(await keelson(stage, "ctl", "get", "key", `--endpoints=${url}`, tokenFlag).output()).toContain(
+    "key",
+  );
+});

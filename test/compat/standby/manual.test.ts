@@ -1,6 +1,6 @@
 /** Runs every command block of the manual's page on standby clusters, beside a real etcd and kube-apiserver. */
 import { expect, test } from "bun:test";
-import { cpSync, readdirSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { startApiServer } from "../../deploy/kubernetes/control-plane";
@@ -62,15 +62,16 @@ async function startKubernetes(stage: Stage, balancer: RecordingProxy) {
 test("the standby page works as documented, and the API server survives a cut-over and a lost cluster", async () => {
   await using stage = new Stage();
   const folder = scratchDir("standby-manual");
-  const [etcdPort = 0, tlsPort, deadPort, port, peerPort] = await freePorts(5);
+  const [etcdPort = 0, tlsPort, deadPort, port, peerPort, standbyTlsPort] = await freePorts(6);
   const standby = { url: `http://127.0.0.1:${port}` };
+  const standbyTlsUrl = `https://127.0.0.1:${standbyTlsPort}`;
   const blocks = new Map(markedBlocks("web/docs/standby.md").map(({ mark, text }) => [mark, text]));
   const path = `${manualPath()}:${dirname((await ensureEtcd()).etcdctl)}`;
   let chosenTime = "";
   const run = (mark: string, before = `export KEELSON_ENDPOINTS=${standby.url}\n`) => {
     const text = blocks
       .get(mark)!
-      .replaceAll("http://127.0.0.1:2379", standby.url)
+      .replaceAll("https://127.0.0.1:2379", standbyTlsUrl)
       .replaceAll("etcd-1:2379", `127.0.0.1:${tlsPort}`)
       .replaceAll("etcd-2:2379", `127.0.0.1:${deadPort}`)
       .replaceAll("/var/backups/keelson", join(folder, "backups"))
@@ -91,20 +92,23 @@ test("the standby page works as documented, and the API server survives a cut-ov
     `--cert-file=${server.certFile}`,
     `--key-file=${server.keyFile}`,
     `--trusted-ca-file=${ca.caFile}`,
-    `--listen-client-urls=http://127.0.0.1:${etcdPort},https://127.0.0.1:${tlsPort}`,
+    "--client-cert-auth",
   ];
-  const etcd = await stage.own(quickEtcd({ port: etcdPort, flags }));
+  const listeners = `--listen-client-urls=http://127.0.0.1:${etcdPort},https://127.0.0.1:${tlsPort}`;
+  const etcd = await stage.own(quickEtcd({ port: etcdPort, flags: [...flags, listeners] }));
   const source = stage.client(etcd.url);
   const balancer = stage.use(await RecordingProxy.start(etcd.url));
   const kubernetes = await startKubernetes(stage, balancer);
   await kubernetes.create("a");
-  const member = run(
-    "standby: start",
-    `KEELSON_LISTEN_CLIENT_URLS=${standby.url} KEELSON_LISTEN_PEER_URLS=http://127.0.0.1:${peerPort} exec `,
-  );
+  const peers = `KEELSON_LISTEN_PEER_URLS=http://127.0.0.1:${peerPort}`;
+  const start = blocks.get("standby: start")!;
+  const trial = run("standby: start", `KEELSON_LISTEN_CLIENT_URLS=${standby.url} ${peers} exec `);
   await untilCaughtUp(standby);
+  expect(await run("standby: log in").output()).toContain("following");
   await run("standby: schedule").output();
-  await untilBackedUp(standby.url);
+  const token = readFileSync(join(folder, "default.keelson/admin-token"), "utf8").trim();
+  const headers = { authorization: `Bearer ${token}` };
+  await untilBackedUp(standby.url, headers);
   await kubernetes.create("b");
   for (let round = 0; round < 3; round++) await untilCaughtUp(standby);
   chosenTime = new Date().toISOString();
@@ -121,12 +125,18 @@ test("the standby page works as documented, and the API server survives a cut-ov
     chosen.map(({ value }) => value),
   );
 
-  await untilArchived(standby.url);
+  await untilArchived(standby.url, headers);
   await run("standby: restore etcd").output();
   const restored = await stage.own(quickEtcd({ dataDir: join(folder, "restored") }));
   expect((await stage.client(restored.url).call("range", prefix)).kvs).toEqual(chosen);
   await restored.kill();
 
+  // As on etcd, the API server has a plain listener of its own.
+  trial.child.kill();
+  await trial.output();
+  blocks.set("restart", `${start.trimEnd()} ${flags.join(" ")}`);
+  const member = run("restart", `KEELSON_LISTEN_CLIENT_URLS=${standby.url},${standbyTlsUrl} ${peers} exec `);
+  await untilCaughtUp(standby);
   const writers = startWriters(source, "writer/");
   const cutOver = run("standby: cut over", "exec ");
   await cutOver.says("press Enter");

@@ -1,6 +1,6 @@
 /** What a standby says about its source, and about a source whose administrators have no passwords. */
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { untilCondition } from "../../tools/conditions";
@@ -79,58 +79,63 @@ test("a standby reports that its source has no leader", async () => {
   await untilCondition(standby.url, "standby-source", "The source has no leader", {}, patienceMs);
 });
 
-test.each(etcdReleases)("the log says how to log in if root has no password: etcd %s", async (_, start) => {
-  await using stage = new Stage();
-  const ca = new TestCa(scratchDir("certificates"), "ca");
-  const [server, client] = [ca.issue("server"), ca.issue("root")];
-  const tlsFlags = [
-    `--cert-file=${server.certFile}`,
-    `--key-file=${server.keyFile}`,
-    `--trusted-ca-file=${ca.caFile}`,
-    "--client-cert-auth",
-  ];
-  const [plain, secure, own] = await freePorts(3);
-  const url = `https://127.0.0.1:${secure}`;
-  await stage.own(
-    start({ port: plain!, flags: [...tlsFlags, `--listen-client-urls=http://127.0.0.1:${plain},${url}`] }),
-  );
-  const withCertificate = (endpoint: string) =>
-    stage.adopt(new GrpcClient({ endpoints: [endpoint], tls: { caFile: ca.caFile, ...client } }), (one) =>
-      one.close(),
+test.each(etcdReleases)(
+  "an administrator can log in even if root has no password: etcd %s",
+  async (_, start) => {
+    await using stage = new Stage();
+    const ca = new TestCa(scratchDir("certificates"), "ca");
+    const [server, client] = [ca.issue("server"), ca.issue("root")];
+    const tlsFlags = [
+      `--cert-file=${server.certFile}`,
+      `--key-file=${server.keyFile}`,
+      `--trusted-ca-file=${ca.caFile}`,
+      "--client-cert-auth",
+    ];
+    const [plain, secure, own] = await freePorts(3);
+    const url = `https://127.0.0.1:${secure}`;
+    await stage.own(
+      start({ port: plain!, flags: [...tlsFlags, `--listen-client-urls=http://127.0.0.1:${plain},${url}`] }),
     );
-  const source = withCertificate(url);
-  await put(source, "key");
-  await source.call("userAdd", { name: "root", options: { noPassword: true } });
-  await source.call("userGrantRole", { user: "root", role: "root" });
-  await source.call("authEnable", {});
-  const flags = [
-    `--standby-cacert=${ca.caFile}`,
-    `--standby-cert=${client.certFile}`,
-    `--standby-key=${client.keyFile}`,
-  ];
-  const standby = await startStandby(stage, url, flags);
-  await until("it warns", () => standby.log().includes("no administrator can log in to the standby"));
-  expect(standby.log()).toContain("add a user with a password and the root role on the source");
-  expect(readFileSync("web/docs/standby.md", "utf8")).toContain("no administrator can log in");
+    const withCertificate = (endpoint: string) =>
+      stage.adopt(new GrpcClient({ endpoints: [endpoint], tls: { caFile: ca.caFile, ...client } }), (one) =>
+        one.close(),
+      );
+    const source = withCertificate(url);
+    await put(source, "key");
+    await source.call("userAdd", { name: "root", options: { noPassword: true } });
+    await source.call("userGrantRole", { user: "root", role: "root" });
+    await source.call("authEnable", {});
+    const flags = [
+      `--standby-cacert=${ca.caFile}`,
+      `--standby-cert=${client.certFile}`,
+      `--standby-key=${client.keyFile}`,
+    ];
+    const standby = await startStandby(stage, url, flags);
+    await untilCaughtUp(standby);
+    const tokenFlag = `--token-file=${join(standby.dataDir, "admin-token")}`;
+    expect(await keelson(stage, "status", `--endpoints=${standby.url}`, tokenFlag).output()).toContain(
+      "following",
+    );
 
-  // Both ways that the log names for gRPC work.
-  const admin = { name: "admin", password: "secret" };
-  await source.call("userAdd", admin);
-  await source.call("userGrantRole", { user: admin.name, role: "root" });
-  const reads = (copy: GrpcClient) =>
-    untilAnswered(
-      "it reads",
-      () => Bun.sleep(500).then(async () => (await contentsOf(copy)).kvs.length === 1),
-      patienceMs,
+    // Both ways that the manual names for gRPC work.
+    const admin = { name: "admin", password: "secret" };
+    await source.call("userAdd", admin);
+    await source.call("userGrantRole", { user: admin.name, role: "root" });
+    const reads = (copy: GrpcClient) =>
+      untilAnswered(
+        "it reads",
+        () => Bun.sleep(500).then(async () => (await contentsOf(copy)).kvs.length === 1),
+        patienceMs,
+      );
+    await reads(stage.client(standby.url, admin));
+    await standby.kill();
+    const ownUrl = `https://127.0.0.1:${own}`;
+    await startStandby(
+      stage,
+      url,
+      [...flags, ...tlsFlags, `--listen-client-urls=${standby.url},${ownUrl}`],
+      standby,
     );
-  await reads(stage.client(standby.url, admin));
-  await standby.kill();
-  const ownUrl = `https://127.0.0.1:${own}`;
-  await startStandby(
-    stage,
-    url,
-    [...flags, ...tlsFlags, `--listen-client-urls=${standby.url},${ownUrl}`],
-    standby,
-  );
-  await reads(withCertificate(ownUrl));
-});
+    await reads(withCertificate(ownUrl));
+  },
+);

@@ -59,7 +59,6 @@ export class Engines {
       hasSource: true,
       activity: this.#supervisors.get(leader)!.activity,
       hasLeader: true,
-      isUnprotected: false,
       nowMs: leader.logTimeMs(),
     });
   }

@@ -1,6 +1,7 @@
 /** The member that runs on this machine, as the service or from a terminal. */
 import { readFileSync, readlinkSync } from "node:fs";
 import { createServer } from "node:net";
+import { standbyTokenFileOf } from "../../../config/standby-settings";
 import { attempt } from "../../../base/attempt";
 import { readRandomSecrets } from "../../../base/crypto/random-secrets";
 import { connectionProblem } from "../../../client/connection-problem";
@@ -73,7 +74,8 @@ export function readService(next: Variables): RunningMember | undefined {
 export type Credentials = Pick<ClientOptions, "login" | "token">;
 
 function remoteOf(options: ServerOptions, credentials: Credentials): Remote {
-  const { managed, adminTokenFile } = options;
+  const { managed, standby, dataDirectory } = options;
+  const adminTokenFile = options.adminTokenFile ?? (standby && standbyTokenFileOf(dataDirectory));
   const secrets =
     managed?.isSecure === true ? { secrets: readRandomSecrets(managed.secretFile!) } : undefined;
   const token = adminTokenFile && attempt(() => readTokenFile(adminTokenFile, "--admin-token-file"));

@@ -1,6 +1,7 @@
 /** The `keelson` and curl commands that do the same as a page. */
 import { isUtf8 } from "node:buffer";
 
+import { standbyTokenFileOf } from "../../../config/standby-settings";
 import { basePath } from "../../../api/paths";
 import { fromBinaryString } from "../../../base/bytes";
 import type { SearchText } from "../../../service/browse/key-search";
@@ -55,7 +56,8 @@ function withArguments(command: string, quoted: readonly string[]): Command {
 /** The flag that the REST API requires for the admin token, with a leading space. Empty if none is required. */
 export function tokenOption(connection: Connection): string {
   if (!connection.hasAdminToken || connection.needsUser) return "";
-  return ` --token-file ${shellQuoted(settingOf(connection, "admin-token-file") ?? "token")}`;
+  const standbyFile = standbyTokenFileOf(settingOf(connection, "data-dir") ?? "");
+  return ` --token-file ${shellQuoted(settingOf(connection, "admin-token-file") ?? standbyFile)}`;
 }
 
 /** A `keelson` command that uses the REST API. `command` is trusted text; `texts` are quoted and appended. */

@@ -103,7 +103,7 @@ const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
   standby: "migration",
   standbyCopying: "migration",
   standbyPasswords: "migration",
-  standbyUnprotected: "migration",
+  standbyClosed: "migration",
   standbyUsers: "migration",
   corrupt: "corrupt-alarm",
   compacted: "compacted",

@@ -121,7 +121,8 @@ export class AdminAccess {
   #windowEndMs = 0;
 
   constructor(
-    private readonly token: { readonly value: string } | undefined,
+    /** Returns the current admin token, if there is one. */
+    private readonly token: () => string | undefined,
     /** Authenticates users. If absent, only the admin token and the caller's address are checked. */
     readonly logins?: HttpLogins,
   ) {}
@@ -217,7 +218,7 @@ export class AdminAccess {
 
   /** Whether callers have to send the token. Otherwise only callers on this machine are allowed. */
   get needsToken(): boolean {
-    return this.token !== undefined;
+    return this.token() !== undefined;
   }
 
   /**
@@ -230,13 +231,15 @@ export class AdminAccess {
   }
 
   #isAdminToken(given: string): boolean {
+    const token = this.token();
     // Digests all have the same length, so the comparison takes equally long for every input.
-    return this.token !== undefined && timingSafeEqual(digest(given), digest(this.token.value));
+    return token !== undefined && timingSafeEqual(digest(given), digest(token));
   }
 
   /** A signing key derived from the admin token. The key is secret only if an admin token is configured. */
   signingKey(purpose: string): Buffer {
-    return createHmac("sha256", this.token === undefined ? "" : digest(this.token.value))
+    const token = this.token();
+    return createHmac("sha256", token === undefined ? "" : digest(token))
       .update(purpose)
       .digest();
   }
