@@ -92,7 +92,7 @@ test("a standby requires its admin token on every API if its source requires a c
     body: JSON.stringify({ key: btoa("/registry/secrets/shop/db") }),
   });
   expect(await gateway.text()).toContain(btoa("hunter2"));
-  expect(await command(file, "status").output()).toContain("following");
+  expect(await command(file, "status").output(1)).toContain("following");
 
   // The replicated record protects a member that has lost its flags.
   await standby.kill();

@@ -104,7 +104,7 @@ test("the standby page works as documented, and the API server survives a cut-ov
   const start = blocks.get("standby: start")!;
   const trial = run("standby: start", `KEELSON_LISTEN_CLIENT_URLS=${standby.url} ${peers} exec `);
   await untilCaughtUp(standby);
-  expect(await run("standby: log in").output()).toContain("following");
+  expect(await run("standby: log in").output(1)).toContain("following");
   await run("standby: schedule").output();
   const token = readFileSync(join(folder, "default.keelson/admin-token"), "utf8").trim();
   const headers = { authorization: `Bearer ${token}` };

@@ -113,7 +113,7 @@ test.each(etcdReleases)(
     const standby = await startStandby(stage, url, flags);
     await untilCaughtUp(standby);
     const tokenFlag = `--token-file=${join(standby.dataDir, "admin-token")}`;
-    expect(await keelson(stage, "status", `--endpoints=${standby.url}`, tokenFlag).output()).toContain(
+    expect(await keelson(stage, "status", `--endpoints=${standby.url}`, tokenFlag).output(1)).toContain(
       "following",
     );
 
