@@ -239,7 +239,13 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     this.#audit.record({ caller: this.loginOf(name), remote }, { kind: "login", action });
   }
 
-  /** Whether {@link checkPassword} has accepted this password from this address, and the password is unchanged. */
+  /** A shortcut for {@link checkPassword}, which must follow if this returns false. */
+  acceptsPasswordAtOnce(name: string, password: string, remote: string | undefined): boolean {
+    if (isLoginSuspended(this.#member, name, remote)) return false;
+    return this.#throttle.acceptsAtOnce(this.#attempt(name, password, remote));
+  }
+
+  /** Whether a password that was just accepted is still valid. This is not throttled. */
   knowsPassword(name: string, password: string, remote: string | undefined): boolean {
     if (isLoginSuspended(this.#member, name, remote)) return false;
     return this.#throttle.knows(this.#attempt(name, password, remote));

@@ -76,6 +76,7 @@ export class HttpLogins {
 
   /**
    * Returns the caller that an Authorization header identifies. Undefined if the credentials are not valid.
+   * Call it only after {@link settle} has succeeded, which throttles guessing.
    */
   callerOf(authorization: string, remote: string | undefined): Caller | undefined {
     const token = bearerOf(authorization);
@@ -95,7 +96,7 @@ export class HttpLogins {
     const token = bearerOf(authorization);
     if (token !== undefined) return this.access.settle({ token });
     const basic = basicOf(authorization);
-    if (basic === undefined || this.access.knowsPassword(basic.user, basic.password, remote))
+    if (basic === undefined || this.access.acceptsPasswordAtOnce(basic.user, basic.password, remote))
       return undefined;
     return this.access.checkPassword(basic.user, basic.password, remote, "HTTP Basic");
   }

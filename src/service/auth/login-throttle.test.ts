@@ -5,6 +5,7 @@ import { type Attempt, LoginThrottle } from "./login-throttle";
 
 /** Here a password is its own hash. */
 const hash = Buffer.from("right");
+const otherConnection = { remote: "10.0.0.1:2" };
 
 function world() {
   const clock = new VirtualClock();
@@ -45,11 +46,11 @@ test("concurrent guesses get no additional attempts", () => {
   expect(compared.length).toBe(11);
 });
 
-test("valid logins are not throttled for a known client, other users or other addresses", () => {
+test("valid logins are not throttled for a known connection, other users or other addresses", () => {
   const { timed, guess } = world();
-  timed("right");
+  timed("right", otherConnection);
   void guess(1_500);
-  for (const more of [{}, { user: "bob" }, { remote: "10.0.0.2:1" }])
+  for (const more of [otherConnection, { user: "bob" }, { remote: "10.0.0.2:1" }])
     expect(timed("right", more)).toEqual([true, 0]);
 });
 
@@ -76,6 +77,29 @@ test("a login from one address does not speed up guessing from another", () => {
   timed("right", { remote: "10.0.0.2:1" });
   void guess(1_500);
   expect(timed("right")).toEqual(["tooManyLogins", 1_000]);
+});
+
+test.each([
+  ["another connection of its address", otherConnection],
+  ["the guessing connection, which a proxy may share", {}],
+])("a correct guess is throttled after a login on %s", (_, client) => {
+  const { timed, guess } = world();
+  timed("right", client);
+  void guess(1_500);
+  expect(timed("right")).toEqual(["tooManyLogins", 1_000]);
+});
+
+test("a correct guess does not share the turn of a valid login", () => {
+  const { clock, send, guess } = world();
+  void guess(1_500);
+  const answers = Promise.all([send("right", otherConnection), send("right")]);
+  expect(clock.settle(answers)).toEqual([true, "tooManyLogins"]);
+});
+
+test("a client that repeats an outdated password does not delay the others at its address", () => {
+  const { timed } = world();
+  for (let attempt = 0; attempt < 100; attempt++) timed("outdated");
+  for (const port of [2, 3, 4]) expect(timed("right", { remote: `10.0.0.1:${port}` })).toEqual([true, 0]);
 });
 
 test("unknown user names are throttled together, and failures expire after a minute", () => {

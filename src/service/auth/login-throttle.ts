@@ -1,7 +1,7 @@
 /**
- * Checks login passwords and throttles guessing. After ten failures for a user and address, only one new
- * password per second is checked, and each refusal is delayed by up to a second. A password that has already
- * succeeded for that user and address is never throttled.
+ * Checks login passwords and throttles guessing. After ten wrong passwords for a user and address, only one
+ * password per second is checked, and each refusal is delayed by up to a second. A connection that has logged in is
+ * exempt until it sends another password. Its address is not, because all clients of a proxy share one.
  */
 import { hash as digestOf, randomBytes } from "node:crypto";
 import { Gate } from "../../api/gate";
@@ -35,16 +35,25 @@ export interface Attempt {
 class Failures {
   count = 0;
   lastAtMs = 0;
+  /** Unlike `count`, this omits repeats, so that a client with an outdated password does not throttle its neighbors. */
+  guesses = 0;
+  guessedAtMs = 0;
   comparing = 0;
   comparedAtMs = -Infinity;
   /** Maps a failed attempt's digest to the stored hash that it did not match. A repeat is refused without bcrypt. */
   readonly wrong = new Map<string, Uint8Array>();
   readonly byConnection = new Map<string | undefined, number>();
+  /** The connections whose last password was correct. A later connection from the same port inherits one attempt. */
+  readonly exempt = new Map<string | undefined, true>();
   /**
    * The current one-second round of throttled attempts. When `over` resolves, the `chosen` attempt has its password
    * checked. All other attempts of the round are refused.
    */
   round: { readonly over: Promise<void>; chosen: Attempt } | undefined;
+
+  get isThrottled(): boolean {
+    return this.guesses + this.comparing >= freeFailures;
+  }
 }
 
 export class LoginThrottle {
@@ -62,12 +71,21 @@ export class LoginThrottle {
     private readonly compare = isPassword,
   ) {}
 
-  /**
-   * Whether this password is cached as correct. REST clients send the password with every request, so the cache saves
-   * much bcrypt work.
-   */
+  /** Whether this password is cached as correct. This is not throttled, so call it only for an accepted attempt. */
   knows(attempt: Attempt): boolean {
     return attempt.hash !== undefined && this.#right.get(this.#nameOf(attempt)) === attempt.hash;
+  }
+
+  /**
+   * Accepts a cached password, unless the attempt is throttled. Otherwise call {@link check}. REST clients send the
+   * password with every request, so the cache saves much bcrypt work.
+   */
+  acceptsAtOnce(attempt: Attempt): boolean {
+    const { exempt, isThrottled } = this.#failuresOf(attempt);
+    const wasExempt = exempt.delete(attempt.remote);
+    if ((isThrottled && !wasExempt) || !this.knows(attempt)) return false;
+    remember(exempt, detailsMax, attempt.remote, true);
+    return true;
   }
 
   /**
@@ -75,7 +93,7 @@ export class LoginThrottle {
    * checking it.
    */
   async check(attempt: Attempt): Promise<boolean> {
-    if (this.knows(attempt)) return true;
+    if (this.acceptsAtOnce(attempt)) return true;
     const { hash } = attempt;
     const name = this.#nameOf(attempt);
     const failures = this.#failuresOf(attempt);
@@ -84,7 +102,15 @@ export class LoginThrottle {
       if (failures.count > freeFailures) await this.#holdRefusal();
       return false;
     }
-    // Concurrent attempts with the same host, user and password share one bcrypt comparison.
+    const fits = await (failures.isThrottled
+      ? this.#judgeInTurn(attempt, name, hash, failures)
+      : this.#judgeOnce(attempt, name, hash, failures));
+    if (fits) remember(failures.exempt, detailsMax, attempt.remote, true);
+    return fits;
+  }
+
+  /** Concurrent attempts with the same host, user and password share one bcrypt comparison. */
+  #judgeOnce(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
     const running = this.#running.get(name);
     if (running?.hash === hash) return running.fits;
     const fits = this.#judge(attempt, name, hash, failures).finally(() => this.#running.delete(name));
@@ -92,18 +118,23 @@ export class LoginThrottle {
     return fits;
   }
 
+  /** Throttled attempts share nothing, or a correct guess would succeed whenever a valid login is waiting. */
+  async #judgeInTurn(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
+    await this.#turn(attempt, failures);
+    return this.#slowLane.pass(() => this.#judge(attempt, name, hash, failures));
+  }
+
   async #judge(attempt: Attempt, name: string, hash: Uint8Array, failures: Failures): Promise<boolean> {
-    const compare = () => this.compare(attempt.password, hash, attempt.trace);
-    const isThrottled = failures.count + failures.comparing >= freeFailures;
-    if (isThrottled) await this.#turn(attempt, failures);
     failures.comparing++;
-    const fits = await (isThrottled ? this.#slowLane.pass(compare) : compare()).finally(
+    const fits = await this.compare(attempt.password, hash, attempt.trace).finally(
       () => failures.comparing--,
     );
     if (fits) remember(this.#right, rememberedMax, name, hash);
     else {
       remember(failures.wrong, detailsMax, name, hash);
       this.#count(failures, attempt);
+      failures.guesses++;
+      failures.guessedAtMs = failures.lastAtMs;
     }
     return fits;
   }
@@ -150,7 +181,9 @@ export class LoginThrottle {
     // All unknown user names from one host share an entry, so that made-up names cannot evict real users' entries.
     const name = `${hostOf(remote)} ${hash === undefined ? "" : user}`;
     const failures = this.#failures.get(name) ?? new Failures();
-    if (this.clock.monotonicMs() - failures.lastAtMs >= forgetMs) failures.count = 0;
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - failures.lastAtMs >= forgetMs) failures.count = 0;
+    if (nowMs - failures.guessedAtMs >= forgetMs) failures.guesses = 0;
     remember(this.#failures, rememberedMax, name, failures);
     return failures;
   }
