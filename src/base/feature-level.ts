@@ -130,6 +130,8 @@ export const receiptsLevel = 9;
 export const restoreKeepsLocksLevel = 10;
 /** Every leader renews the lease on its backup series, because none can return to an earlier release. */
 export const seriesLeaseLevel = 10;
+/** Reusing the name of a user whom a restore has removed revokes their certificates (`state/auth/generations.ts`). */
+export const reservedGenerationsLevel = 10;
 
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.

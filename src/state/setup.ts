@@ -1,7 +1,12 @@
 /** Applies the changes of `keelson apply` and `--apply-file`, all in one log entry. */
 import { Type } from "@sinclair/typebox";
 import { compareBytes } from "../base/bytes";
-import { revocationLevel, singleSignOnLevel, standbyLevel } from "../base/feature-level";
+import {
+  reservedGenerationsLevel,
+  revocationLevel,
+  singleSignOnLevel,
+  standbyLevel,
+} from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
 import { jsonCodec, type JsonOf } from "./database/codecs";
@@ -145,6 +150,7 @@ export function applySetup(
     const name = Buffer.from(user.name).toString();
     const before = auth.user(name)?.password;
     if (before === undefined || compareBytes(before, user.password) !== 0) standby.endSuspension(name);
+    if (before === undefined && level >= reservedGenerationsLevel) auth.generations.startReserved(name);
   }
   auth.applySetup(setup);
   if (level >= revocationLevel) for (const name of setup.deletedUsers) auth.generations.advance(name, atMs);

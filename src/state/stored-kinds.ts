@@ -3,7 +3,7 @@
  * is missing here cannot be read or written.
  */
 import { authStateKind, issuersKind, passwordRevisionKind, roleKind, userKind } from "./auth/auth-table";
-import { generationKind } from "./auth/generations";
+import { generationKind, reservedGenerationKind } from "./auth/generations";
 import { sessionKeyKind, signOutsKind } from "./auth/session-records";
 import { tokenKind, tokenSummaryKind } from "./auth/token-table";
 import { backupProgressKind, backupScheduleKind, verificationsKind } from "./backup-records";
@@ -75,6 +75,7 @@ export const storedKinds = new Catalog([
   quotaKind,
   recordRowKind,
   recordVersionKind,
+  reservedGenerationKind,
   resetIndexKind,
   replacedUsersKind,
   restoreKind,

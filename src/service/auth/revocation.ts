@@ -70,7 +70,10 @@ export class RevocationService {
   /** The current generations, for issuing certificates. Reads the local state. */
   generations(call: Call): { user: string; generation: number }[] {
     checkRoot(this.member, call);
-    return Array.from(this.member.state.auth.generations.all, ([user, generation]) => ({ user, generation }));
+    return Array.from(this.member.state.auth.generations.forIssuing(), ([user, generation]) => ({
+      user,
+      generation,
+    }));
   }
 
   /** Show them only to root. */

@@ -5,6 +5,7 @@ import type { RefusalName } from "../../base/errors";
 import {
   firstLevel,
   passwordRevisionsLevel,
+  reservedGenerationsLevel,
   revocationLevel,
   singleSignOnLevel,
 } from "../../base/feature-level";
@@ -340,6 +341,8 @@ export class AuthTable {
     if (change.case === "userDelete") this.#passwordRevisions.remove(change.value.name);
     if (level >= revocationLevel && (change.case === "userDelete" || change.case === "userRevoke"))
       this.generations.advance(change.value.name, atMs);
+    if (level >= reservedGenerationsLevel && change.case === "userAdd")
+      this.generations.startReserved(change.value.name);
     return undefined;
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { revocationLevel } from "../../base/feature-level";
+import { reservedGenerationsLevel, revocationLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "../restore/graft";
 import { StateMachine } from "../state-machine";
@@ -16,10 +16,10 @@ function change(
   return apply(state, { case: "auth", value: { change: { case: kind, value: { name } } } }, 1, more).result;
 }
 
-function open() {
+function open(featureLevel = revocationLevel) {
   const state = StateMachine.open(openStateDatabase(":memory:"));
   state.applyConfiguration(1, 1, { type: "add-voter", memberId: 7n, context: new Uint8Array(0) });
-  apply(state, { case: "clusterVersion", value: { version: "3.7.0", featureLevel: revocationLevel } });
+  apply(state, { case: "clusterVersion", value: { version: "3.7.0", featureLevel } });
   for (const name of ["alice", "bob"]) change(state, "userAdd", name);
   return state;
 }
@@ -50,6 +50,37 @@ test.each([
   const [snapshot, running] = [open(), open()];
   for (const name of ["alice", "bob"]) change(snapshot, "userRevoke", name, 1_000);
   change(running, "userRevoke", "alice", 2_000);
+  expect(Object.fromEntries(restored(snapshot, running, withUsers).auth.generations.all)).toEqual(expected);
+});
+
+test.each([
+  [reservedGenerationsLevel - 1, {}],
+  [reservedGenerationsLevel, { carol: 3_000, dave: 3_000 }],
+])(
+  "at level %i, reusing the names that a restore has removed starts the generations %j",
+  (level, expected) => {
+    const running = open(level);
+    for (const name of ["carol", "dave"]) change(running, "userAdd", name);
+    const state = restored(open(level), running);
+    expect(state.auth.generations.all.size).toBe(0);
+    expect(Object.fromEntries(state.auth.generations.forIssuing())).toEqual(expected);
+    change(state, "userAdd", "carol", 4_000, level);
+    const users = ["alice", "dave", "erin"].map((name) => ({ name: Buffer.from(name) }));
+    apply(state, { case: "setup", value: { ifAuthRevision: state.auth.revision, users } }, 1, {
+      version: level,
+    });
+    expect(Object.fromEntries(reopened(state).auth.generations.all)).toEqual(expected);
+  },
+);
+
+test("a revocation exceeds a reserved generation, even if the clock goes back", () => {
+  const { generations } = open(reservedGenerationsLevel).auth;
+  generations.reserve("alice", 3_000);
+  generations.advance("alice", 1_000);
+  expect(generations.all.get("alice")).toBe(3_001);
+});
+
+function restored(snapshot: StateMachine, running: StateMachine, withUsers = true): StateMachine {
   for (const state of [snapshot, running]) state.close();
   const restore = {
     id: "1",
@@ -66,5 +97,5 @@ test.each([
     term: 1,
     atMs: 3_000,
   });
-  expect(Object.fromEntries(StateMachine.open(snapshot.database).auth.generations.all)).toEqual(expected);
-});
+  return StateMachine.open(snapshot.database);
+}

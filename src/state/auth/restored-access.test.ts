@@ -24,7 +24,7 @@ test("a rule that is no longer overridden is listed, and counts as new from feat
   const now = tableOf("first", "blocked", "staff");
   expect(restoredAccess(now, tableOf("first", "staff"))).toMatchObject({
     granted: ['Rule precedence of issuers: "corp"'],
-    ended: ['Users, whose certificates are valid again if the name is reused: "blocked"'],
+    ended: ['Users: "blocked"'],
   });
   for (const level of [revocationLevel - 1, revocationLevel]) {
     const restored = tableOf("first", "staff");

@@ -62,8 +62,7 @@ export function restoredAccess(now: AuthTable, restored: AuthTable): RestoredAcc
       .map(({ has }) => quoted(has.name)),
   });
   const ended = linesOf({
-    // Their certificates are not revoked, so that they work again after `restore --undo`.
-    "Users, whose certificates are valid again if the name is reused": now
+    Users: now
       .userNames()
       .filter((name) => name !== rootName && restored.user(name) === undefined)
       .map(quoted),

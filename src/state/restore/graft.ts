@@ -4,7 +4,7 @@
  */
 import type { Database } from "bun:sqlite";
 import { assert } from "../../base/assert";
-import { revocationLevel } from "../../base/feature-level";
+import { reservedGenerationsLevel, revocationLevel } from "../../base/feature-level";
 import type { LogIndex, Term } from "../../base/ids";
 import { rootName } from "../auth/auth-table";
 import { Generation } from "../database/generation";
@@ -92,6 +92,9 @@ export function graftState(
       restored.auth.addRevocations([...original.auth.generations.all]);
       noteRestoredUsers(restored.namedRecords, original.namedRecords, previous.cluster.featureLevel);
     }
+    if (previous.cluster.featureLevel >= reservedGenerationsLevel)
+      for (const name of previous.auth.userNames())
+        if (restored.auth.user(name) === undefined) restored.auth.generations.reserve(name, atMs);
   }
   if (reset) {
     // The migration starts with this entry, so that no client can write to the empty store.

@@ -59,7 +59,7 @@ const UserDetails = named("UserDetails", {
 const UserList = named("UserList", {
   users: Type.Array(User),
   revocations: field.optionalList(
-    "The users, including deleted ones, whose certificates are rejected if they have a lower generation. Absent if there are none.",
+    "The generation that a new certificate must state, for each user who was revoked or removed. Absent if there are none.",
     named("CredentialGeneration", { user: Type.String(), generation: Type.Integer() }),
   ),
 });
