@@ -19,7 +19,14 @@ const clean: CheckFacts = {
 const source = authWith({ alice: "a" });
 const access = (...changes: Partial<AccessFacts>[]): { access: AccessFacts } => ({
   access: Object.assign(
-    { source, target: source, isSourceUnguarded: false, isTargetEtcd34: false, lacksRootLogin: false },
+    {
+      source,
+      target: source,
+      isSourceUnguarded: false,
+      freezesWeaklyByDefault: false,
+      isTargetEtcd34: false,
+      lacksRootLogin: false,
+    },
     ...changes,
   ),
 });
@@ -31,6 +38,7 @@ const differs = { target: authWith({ alice: "b" }) };
 const etcd34 = { isTargetEtcd34: true };
 const noLogin = { lacksRootLogin: true };
 const unguarded = { isSourceUnguarded: true };
+const weakFreeze = { freezesWeaklyByDefault: true };
 const oversized = { oversizedKey: { name: "big", bytes: 9 } };
 const lostKey = { lostData: ["1 key"] };
 const edited = earlier({ authRevision: 5 });
@@ -50,6 +58,12 @@ test.each<[string, Partial<CheckFacts>, string]>([
     "authentication is not dropped",
     { ...access(unguarded, { target: { ...source, enabled: false } }), ...earlier() },
     "unfreeze",
+  ],
+  ["a freeze that opens the source must be chosen", access(weakFreeze), "add --freeze-source,"],
+  [
+    "a source without authentication is open anyway",
+    access(weakFreeze, { source: { ...source, enabled: false } }),
+    "accepted",
   ],
   ["the request limit precedes a loss", { ...oversized, ...earlier(lostKey) }, "--max-request-bytes"],
   ["an import has no request limit", { ...oversized, takesRecords: true }, "accepted"],

@@ -20,6 +20,8 @@ export interface AccessFacts {
   readonly target: AuthContents | undefined;
   /** The source is a frozen etcd 3.4 or 3.5, on which any client can change users and roles. */
   readonly isSourceUnguarded: boolean;
+  /** The cut-over would put the source into that state, and the user has not asked for a freeze. */
+  readonly freezesWeaklyByDefault: boolean;
   readonly isTargetEtcd34: boolean;
   /** The source has authentication enabled, and this run has no credentials of a user with its root role. */
   readonly lacksRootLogin: boolean;
@@ -63,6 +65,7 @@ export function startRefusal(facts: CheckFacts): string | undefined {
     targetCannotImportUsers(facts) ??
     runWouldBeLockedOut(facts) ??
     noTrustedUsers(facts) ??
+    freezeWouldOpenSource(facts) ??
     keyCannotBeWritten(facts) ??
     unconfirmedLoss(facts)
   );
@@ -113,6 +116,16 @@ function noTrustedUsers({ access, earlier }: CheckFacts): string | undefined {
 
 function dropsAuthentication(access: AccessFacts): boolean {
   return access.source.enabled && !targetAuthOf(access).enabled;
+}
+
+/** The freeze gives away the source's keys, and a cut-over without it can lose writes. So neither is a safe default. */
+function freezeWouldOpenSource({ access }: CheckFacts): string | undefined {
+  if (!access?.freezesWeaklyByDefault || !access.source.enabled) return undefined;
+  return (
+    "--from: while etcd 3.4 or 3.5 is frozen, any client that can connect can give itself the root role and read all keys. " +
+    "If only trusted clients can connect, add --freeze-source, and stop etcd after the cut-over. " +
+    "Otherwise add --freeze-source=false and stop all writers before the cut-over, or first upgrade etcd to 3.6"
+  );
 }
 
 /** A put must fit into one request. An import can split large records, so it only gets a warning in the preview. */

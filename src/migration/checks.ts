@@ -17,6 +17,8 @@ import type { SourceSnapshot } from "./target";
 
 interface CheckOptions {
   readonly freezesSource: boolean;
+  /** The user has passed `--freeze-source`, with either value. */
+  readonly isFreezeChosen: boolean;
   readonly discards: readonly string[] | undefined;
   /** The caller disposes of it, because the copy uses it too. */
   sourceSnapshot(): Promise<SourceSnapshot>;
@@ -59,7 +61,8 @@ async function gatherFacts(
   const copiesUsers = auth !== undefined;
   const copiesUsersThroughApi = copiesUsers && !takesRecords;
   let targetAuth = copiesUsers && choice.earlier ? await options.targetAuth() : undefined;
-  const isSourceUnguarded = copiesUsers && (await source.hasWeakFreeze()) && (await source.isFrozen());
+  const hasWeakFreeze = copiesUsers && (await source.hasWeakFreeze());
+  const isSourceUnguarded = hasWeakFreeze && (await source.isFrozen());
   const earlier = await earlierFacts(store, choice);
   const oversizedKey = (await exceedsRequestLimit(store, largestKey.bytes)) ? largestKey : undefined;
   if (copiesUsersThroughApi) targetAuth ??= await options.targetAuth();
@@ -75,6 +78,7 @@ async function gatherFacts(
       source: auth,
       target: targetAuth,
       isSourceUnguarded,
+      freezesWeaklyByDefault: hasWeakFreeze && !isSourceUnguarded && !options.isFreezeChosen,
       isTargetEtcd34: copiesUsersThroughApi && (await store.callIfKnown("authStatus", {})) === undefined,
       lacksRootLogin: auth.enabled && !(await canLogIn(store, auth)),
     },

@@ -54,7 +54,7 @@ const runningFlags = inGroup("Between running clusters", {
   ),
   "freeze-source": flag(
     boolean,
-    "make the source read-only at the cut-over, with a CORRUPT alarm; if false, its later writes never reach the target",
+    "make the source read-only at the cut-over, with a CORRUPT alarm; if false, its later writes never reach the target. Required for etcd 3.4 and 3.5 with authentication",
     { fallback: "true" },
   ),
   overwrite: flag(boolean, "replace existing keys on the target; the copied keys get new revisions"),
@@ -325,6 +325,7 @@ async function betweenClusters(call: MigrateCall): Promise<void> {
   cleanUp.defer(() => unused.pop()?.[Symbol.dispose]());
   const { report, refusal } = await checkMigration(source, store, choice, {
     freezesSource,
+    isFreezeChosen: call.line.given("freeze-source") !== undefined,
     discards: flags.discard,
     snapshotOf,
     sourceSnapshot: async () => (unused[0] = await snapshotOf(source)),

@@ -67,7 +67,8 @@ describe.each([
     const { from, to, source, migrate } = await pairOf(stage, etcdStarter("3.5")(), start());
     await put(source, "a");
     await enableAuth(source, "pw");
-    const run = (...words: string[]) => migrate("--user=root:pw", "--overwrite", ...atOnce, ...words);
+    const run = (...words: string[]) =>
+      migrate("--user=root:pw", "--overwrite", "--freeze-source", ...atOnce, ...words);
     await run().result();
     await stage.client(to.url, root).call("userAdd", { name: "bob", password: "b" });
     await run(...discarding(await run().refusal())).result();

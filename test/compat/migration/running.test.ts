@@ -46,7 +46,7 @@ describe.each(etcdReleases)("etcd %s", (release, startEtcd) => {
     ]);
     const source = stage.client(etcd.url, root);
     const target = stage.client(cluster.endpoints, root);
-    const flags = ["--user", "root:root-pw"];
+    const flags = ["--user", "root:root-pw", "--freeze-source"];
     expect(
       await stage.migrate("--from", etcd.url, "--to", cluster.endpoints, "--user", "root:wrong").refusal(),
     ).toMatch(/--from: .*authentication failed.*--user/);

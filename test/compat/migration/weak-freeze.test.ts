@@ -8,7 +8,17 @@ import { Store } from "../../../src/migration/store";
 import type { Display } from "../../../src/migration/target";
 import { AlarmRequest_AlarmAction as Action, AlarmType } from "../../../src/proto/gen/etcd/rpc_pb";
 import { scratchDir, startKeelson } from "../../tools/server";
-import { atOnce, discarding, enableAuth, etcdStarter, pairOf, put, Stage, valuesOf } from "./support";
+import {
+  atOnce,
+  discarding,
+  enableAuth,
+  etcdStarter,
+  pairOf,
+  put,
+  Stage,
+  valuesOf,
+  withoutFreeze,
+} from "./support";
 
 const root = { name: "root", password: "root-pw" };
 const alice = { name: "alice", password: "alice-pw" };
@@ -26,12 +36,32 @@ describe.each(["3.4", "3.5"] as const)("etcd %s", (release) => {
     await enableAuth(pair.source, root.password);
     return {
       ...pair,
+      migrate: (...words: string[]) => pair.migrate("--freeze-source", ...words),
+      interrupt: (...words: string[]) => pair.interrupt("--freeze-source", ...words),
+      migrateByDefault: pair.migrate,
       source: stage.client(pair.from.url, root),
       rolesOnTarget: async () =>
         (await stage.client(pair.to.url, root).call("userGet", { name: "alice" })).roles,
     };
   }
   const grant = { user: "alice", role: "other" };
+
+  test("a source with authentication is frozen only on request, because a stranger can then read it", async () => {
+    await using stage = new Stage();
+    const { from, source, migrate, migrateByDefault } = await withUsers(stage);
+    const stranger = stage.client(from.url);
+    const eve = { name: "eve", password: "eve-pw" };
+    for (const words of [["--dry-run"], atOnce])
+      expect(await migrateByDefault(login, ...words).refusal()).toContain("add --freeze-source,");
+    expect((await source.call("alarm", {})).alarms).toEqual([]);
+    expect(await stranger.call("userAdd", eve).catch(String)).toContain("user name is empty");
+    await migrateByDefault(login, withoutFreeze, "--dry-run").result();
+
+    await migrate(login, ...atOnce).result();
+    await stranger.call("userAdd", eve);
+    await stranger.call("userGrantRole", { user: eve.name, role: "root" });
+    expect(await valuesOf(stage.client(from.url, eve))).toEqual({ a: "v" });
+  });
 
   test("a role that a user obtains during the freeze does not reach the target", async () => {
     await using stage = new Stage();

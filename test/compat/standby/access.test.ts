@@ -93,7 +93,15 @@ test.each(etcdReleases)(
     await source.call("userChangePassword", { name: "ann", password: "newest" });
     if (release !== "3.4") await becomes("password logins are suspended", "ann", "new");
     await expectBackupsToWarn(stage, standby.url);
-    const cutOver = stage.migrate("--from", etcd.url, "--to", standby.url, "--user=root:secret", ...atOnce);
+    const cutOver = stage.migrate(
+      "--from",
+      etcd.url,
+      "--to",
+      standby.url,
+      "--user=root:secret",
+      "--freeze-source",
+      ...atOnce,
+    );
     expect(await cutOver.result()).toHaveProperty("passwordsCopiedAt");
     await cutOver.says("the passwords were last copied from the source at");
     expect(await readAs("ann", "newest")).toBe("accepted");
