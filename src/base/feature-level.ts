@@ -132,6 +132,8 @@ export const restoreKeepsLocksLevel = 10;
 export const seriesLeaseLevel = 10;
 /** Reusing the name of a user whom a restore has removed revokes their certificates (`state/auth/generations.ts`). */
 export const reservedGenerationsLevel = 10;
+/** A promotion can remove the passwords that the source may have replaced (`state/standby/apply.ts`). */
+export const passwordRemovalLevel = 10;
 
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.

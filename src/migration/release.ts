@@ -2,7 +2,7 @@
 import { lacksCopy, standbySourceId } from "../state/standby/record";
 import { KeelsonTarget } from "./keelson-target";
 import { sleep } from "./ports";
-import { type Promotion, standbyRecordIn, StandbyTarget } from "./standby/cut-over";
+import { type OldPasswords, type Promotion, standbyRecordIn, StandbyTarget } from "./standby/cut-over";
 import type { Store } from "./store";
 import type { Display } from "./target";
 
@@ -34,6 +34,7 @@ export async function requireLostSource(store: Store): Promise<void> {
 export async function releaseTarget(
   store: Store,
   display: Display,
+  oldPasswords?: OldPasswords,
   run?: string,
 ): Promise<Promotion | Pick<Promotion, "revision" | "keys">> {
   const found = await store.callIfKnown("moveIn", {});
@@ -49,7 +50,7 @@ export async function releaseTarget(
       throw new Error(`--to: the standby does not have a complete copy of its source${advice}`);
     }
     using standby = new StandbyTarget(store, found, display, undefined, run);
-    return await standby.release();
+    return await standby.release(oldPasswords);
   }
   const keys = await store.count();
   await new KeelsonTarget(store, found.source, found, display).finish();

@@ -19,7 +19,7 @@ import { droppedRevocationsWarning } from "../../state/auth/restored-access";
 import { secret } from "../../config/secret-settings";
 import { systemDisk } from "../../storage/disk";
 import { BadUsage } from "../../config/bad-usage";
-import { boolean } from "../../config/flag-types";
+import { boolean, oneOf } from "../../config/flag-types";
 import type { Environment } from "../../config/parse";
 import {
   type ConnectionFlags,
@@ -72,6 +72,10 @@ const runningFlags = inGroup("Between running clusters", {
   release: flag(
     boolean,
     "make the standby or partially migrated cluster at --to writable; use this if the source is lost",
+  ),
+  "old-passwords": flag(
+    oneOf("keep", "remove"),
+    "with --release: keep or remove the standby's passwords that its source may have replaced",
   ),
   "work-dir": flag(directory, "temporary directory for a snapshot of the source (default TMPDIR)"),
   ...connectionFlags,
@@ -146,6 +150,7 @@ export const migrateCommand = command({
       return fromDirectory(flags);
     }
     refuse(stopped, "requires --from-data-dir; to migrate between running clusters, use --from and --to");
+    if (flags.release !== true) refuse(["old-passwords"], "requires --release");
     if (flags.release === true)
       refuse(
         flags.freezeSource ? ["dry-run", "freeze-source"] : ["dry-run"],
@@ -406,7 +411,7 @@ async function release(call: MigrateCall): Promise<void> {
     new AbortController().signal,
   );
   if (flags.freezeSource) await requireLostSource(store);
-  const released = await releaseTarget(store, displayOf(call));
+  const released = await releaseTarget(store, displayOf(call), flags.oldPasswords);
   printFacts(flags, { ...released });
   if (!("snapshot" in released))
     return say(

@@ -1,18 +1,34 @@
 /** A standby as the target of `keelson migrate`: a planned cut-over, or a promotion without the source. */
 import type { Revision } from "../../base/ids";
 import { formatTime } from "../../base/text/time";
+import { wasRefused } from "../../client/grpc-client";
 import { type MoveInResponse, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
 import { standbyKind, type StandbyRecord, standbySourceId } from "../../state/standby/record";
 import type { BatchLimits } from "../importer";
 import { KeelsonTarget } from "../keelson-target";
 import { sleep, timeout } from "../ports";
-import { hashTimeoutMs } from "../cluster-reader";
+import { answerOf, hashTimeoutMs } from "../cluster-reader";
 import type { Store } from "../store";
 import type { Display, StandbyControl } from "../target";
-import { mayHaveOldPasswords, outdatedPasswordsWarning } from "../../state/standby/outdated-passwords";
+import {
+  mayBeOldPassword,
+  mayHaveOldPasswords,
+  outdatedPasswordsWarning,
+} from "../../state/standby/outdated-passwords";
 
 const renewalIntervalMs = 5_000;
 const resumeTimeoutMs = 2_000;
+
+/** What a promotion does with the passwords that the source may have replaced. */
+export type OldPasswords = "keep" | "remove";
+
+const oldPasswordsRefusal =
+  "--release: the source may have replaced passwords since the standby copied them. Add --old-passwords=remove to disable " +
+  "those passwords until you set new ones, or --old-passwords=keep to accept them, even if they were replaced. " +
+  "Certificates and this command's own login work either way";
+const olderStandbyRefusal =
+  "--old-passwords=remove requires that all members of the standby have release 0.9.0 and feature level 10. " +
+  "Pass --old-passwords=keep, and then change the passwords";
 
 export function standbyRecordIn(
   status: { readonly standby?: string } | undefined,
@@ -80,10 +96,13 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
   }
 
   /** Promotes the standby with the data that it has. */
-  async release(): Promise<Promotion> {
+  async release(oldPasswords: OldPasswords | undefined): Promise<Promotion> {
     const { store, display } = this;
     try {
       const record = await this.takeOver();
+      // The takeover has stopped the copying of users, so this cannot change before the promotion.
+      if (mayHaveOldPasswords(record) && oldPasswords === undefined) throw new Error(oldPasswordsRefusal);
+      const removesPasswords = mayHaveOldPasswords(record) && oldPasswords === "remove";
       const { confirmed, access } = record;
       const passwords = access?.hasUsers === true ? access.passwords : undefined;
       const keys = await store.count();
@@ -91,11 +110,13 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
         `the standby has all writes up to ${formatTime(confirmed!.untilMs)}, and is at revision ${this.revision}. Any later writes to the source are missing`,
       );
       if (access?.hasUsers === true) display.say(copiedUsersText(passwords?.atMs, record.accessReadAtMs));
-      if (mayHaveOldPasswords(record)) display.say(`warning: ${outdatedPasswordsWarning}`);
+      if (mayHaveOldPasswords(record) && !removesPasswords)
+        display.say(`warning: ${outdatedPasswordsWarning}`);
       display.say("make sure that the source stays stopped, or both clusters will accept writes");
       display.say("storing a snapshot, because the promotion compacts the history");
-      const standby = { action: Action.RELEASE, run: this.run };
-      const found = await store.call("moveIn", { standby }, hashTimeoutMs);
+      const found = await (removesPasswords
+        ? this.#releaseWithoutOldPasswords(record)
+        : store.call("moveIn", { standby: { action: Action.RELEASE, run: this.run } }, hashTimeoutMs));
       const snapshot = standbyRecordIn(found)!.releaseSnapshot;
       if (snapshot === undefined)
         display.say(
@@ -113,6 +134,23 @@ export class StandbyTarget extends KeelsonTarget implements StandbyControl {
       await this.resume();
       throw error;
     }
+  }
+
+  /** The command's own password stays, because it may be the administrator's only way in. */
+  async #releaseWithoutOldPasswords(record: StandbyRecord): Promise<MoveInResponse> {
+    const { store, display, run } = this;
+    const login = store.logins[0]?.name;
+    const standby = { action: Action.RELEASE_WITHOUT_OLD_PASSWORDS, run, login: login ?? "" };
+    const found = await store.call("moveIn", { standby }, hashTimeoutMs).catch((error: unknown) => {
+      const isOlder = wasRefused(answerOf(error), "olderMembers", "badMove");
+      throw isOlder ? new Error(olderStandbyRefusal, { cause: error }) : error;
+    });
+    display.say("removed the old passwords; set new ones with keelson ctl user passwd or keelson apply");
+    if (login !== undefined && mayBeOldPassword(record, login))
+      display.say(
+        `warning: the old password of ${JSON.stringify(login)} stays valid, because this command logged in with it; change it now`,
+      );
+    return found;
   }
 
   #request(action: Action, takeovers = 0): Promise<MoveInResponse> {

@@ -3779,6 +3779,7 @@ function decodeStandbyRequest(reader: Reader, end: number, depth: number): Stand
   let $action: StandbyRequest["action"] = 0;
   let $run: StandbyRequest["run"] = "";
   let $takeovers: StandbyRequest["takeovers"] = 0;
+  let $login: StandbyRequest["login"] = "";
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -3793,12 +3794,21 @@ function decodeStandbyRequest(reader: Reader, end: number, depth: number): Stand
       case 24:
         $takeovers = reader.int31();
         break;
+      case 34:
+        $login = reader.string();
+        break;
       default:
         throw unusual;
     }
   }
   if (reader.at !== end) throw unusual;
-  return { $typeName: "keelson.StandbyRequest", action: $action, run: $run, takeovers: $takeovers };
+  return {
+    $typeName: "keelson.StandbyRequest",
+    action: $action,
+    run: $run,
+    takeovers: $takeovers,
+    login: $login,
+  };
 }
 
 function decodeMoveInResponse(reader: Reader, end: number, depth: number): MoveInResponse {
@@ -4411,6 +4421,7 @@ function decodeStandbyChange_Release(reader: Reader, end: number, depth: number)
   let $run: StandbyChange_Release["run"] = "";
   let $revision: StandbyChange_Release["revision"] = 0n;
   let $snapshot: StandbyChange_Release["snapshot"] = "";
+  let $removedPasswords: StandbyChange_Release["removedPasswords"] = [];
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -4425,12 +4436,22 @@ function decodeStandbyChange_Release(reader: Reader, end: number, depth: number)
       case 26:
         $snapshot = reader.string();
         break;
+      case 34:
+        $removedPasswords.push(reader.string());
+        lowestTag = tag;
+        break;
       default:
         throw unusual;
     }
   }
   if (reader.at !== end) throw unusual;
-  return { $typeName: "keelson.StandbyChange.Release", run: $run, revision: $revision, snapshot: $snapshot };
+  return {
+    $typeName: "keelson.StandbyChange.Release",
+    run: $run,
+    revision: $revision,
+    snapshot: $snapshot,
+    removedPasswords: $removedPasswords,
+  };
 }
 
 function decodeUser(reader: Reader, end: number, depth: number): User {

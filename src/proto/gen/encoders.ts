@@ -2461,6 +2461,10 @@ function encodeMoveInRequest(writer: Writer, message: MoveInRequest): void {
 
 function encodeStandbyRequest(writer: Writer, message: StandbyRequest): void {
   if (message.$unknown !== undefined) throw unusual;
+  if (message.login) {
+    writer.string(message.login);
+    writer.int31(34);
+  }
   if (message.takeovers) {
     writer.int31(message.takeovers);
     writer.int31(24);
@@ -2849,6 +2853,10 @@ function encodeStandbyChange_Findings(writer: Writer, message: StandbyChange_Fin
 
 function encodeStandbyChange_Release(writer: Writer, message: StandbyChange_Release): void {
   if (message.$unknown !== undefined) throw unusual;
+  for (let i = message.removedPasswords.length - 1; i >= 0; i--) {
+    writer.string(message.removedPasswords[i]!);
+    writer.int31(34);
+  }
   if (message.snapshot) {
     writer.string(message.snapshot);
     writer.int31(26);

@@ -3,9 +3,10 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import { revisionAbove } from "../../backup/revision-bump";
 import { refuse } from "../../base/errors";
-import { standbyLevel } from "../../base/feature-level";
+import { passwordRemovalLevel, standbyLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import { type StandbyRequest, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
+import { mayBeOldPassword } from "../../state/standby/outdated-passwords";
 import { lacksSpace, type StandbyMember, standbyOperation } from "./host";
 
 export class StandbyTakeover {
@@ -26,14 +27,17 @@ export class StandbyTakeover {
       case Action.RESUME:
         return this.#write({ case: "resume", value: request.run }, call);
       case Action.RELEASE:
-        return this.#release(request.run, call);
+        return this.#release(request, call);
+      case Action.RELEASE_WITHOUT_OLD_PASSWORDS:
+        if (!(await this.member.reachesLevel(passwordRemovalLevel))) throw refuse("olderMembers");
+        return this.#release(request, call);
       default:
         throw refuse("badMove");
     }
   }
 
   /** The request may be sent again, even while the first attempt is still running. */
-  async #release(run: string, call: Call): Promise<void> {
+  async #release({ action, run, login }: StandbyRequest, call: Call): Promise<void> {
     const { member } = this;
     const { state } = member;
     const isReleased = () =>
@@ -52,8 +56,17 @@ export class StandbyTakeover {
       [{ revision: seen, atMs: confirmed.untilMs }],
       Math.floor(member.logTimeMs()),
     );
+    const removedPasswords =
+      action === Action.RELEASE
+        ? []
+        : state.auth
+            .userNames()
+            .filter((name) => name !== login && mayBeOldPassword(state.standby.record, name));
     try {
-      await this.#write({ case: "release", value: { run, snapshot, revision: BigInt(revision) } }, call);
+      await this.#write(
+        { case: "release", value: { run, snapshot, revision: BigInt(revision), removedPasswords } },
+        call,
+      );
     } catch (error) {
       if (!isReleased()) throw error;
     }

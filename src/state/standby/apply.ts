@@ -7,7 +7,13 @@ import type {
   StandbyChange_Findings,
   StandbyChange_Release,
 } from "../../proto/gen/keelson/command_pb";
-import { type MoveBatch, MoveBatchSchema, type StandbyRequest } from "../../proto/gen/keelson/move_pb";
+import {
+  type MoveBatch,
+  type MoveBatch_Auth,
+  MoveBatch_AuthSchema,
+  MoveBatchSchema,
+  type StandbyRequest,
+} from "../../proto/gen/keelson/move_pb";
 import { importAuth, isValidAuth, type MigrationContext } from "../migration";
 import type { ApplyResult } from "../results";
 import { noteImportedUsers, noteReplacedUsers } from "../setup";
@@ -52,7 +58,7 @@ function outcomeOf(context: StandbyContext, change: StandbyChange["change"], com
     case "resume":
       return takeover?.run === change.value ? standby.update({ takeover: undefined }) : undefined;
     case "release":
-      return takeover?.run === change.value.run ? release(context, change.value, nowMs) : "moveOutOfStep";
+      return takeover?.run === change.value.run ? release(context, change.value, command) : "moveOutOfStep";
     case undefined:
       return "badMove";
   }
@@ -105,12 +111,16 @@ function takeOver(
 
 /** Promotes the standby without its source. Clients may have seen later revisions there, so they must read again. */
 function release(
-  { standby, migration, namedRecords, store, times }: StandbyContext,
-  { revision, snapshot }: StandbyChange_Release,
-  nowMs: number,
+  context: StandbyContext,
+  { revision, snapshot, removedPasswords }: StandbyChange_Release,
+  { proposedAtMs, version }: Command,
 ): Outcome {
+  const { standby, migration, namedRecords, store, times } = context;
+  const nowMs = Number(proposedAtMs);
   const fromRevision = BigInt(store.revision);
   if (revision <= fromRevision) return "badMove";
+  const auth = removedPasswords.length > 0 ? withoutPasswords(context, removedPasswords) : undefined;
+  if (auth !== undefined) importAuth(context, auth, version);
   if (standby.active?.access?.hasUsers === true) noteImportedUsers(namedRecords);
   standby.end("promoted", nowMs);
   standby.update({ releaseSnapshot: snapshot || undefined });
@@ -119,5 +129,15 @@ function release(
   store.publishAdopted(Number(revision));
   store.compact(Number(revision));
   times.add(Number(revision), nowMs);
-  return create(MoveBatchSchema, { fromRevision, revision, compactedRevision: revision, isLast: true });
+  return create(MoveBatchSchema, { fromRevision, revision, compactedRevision: revision, isLast: true, auth });
+}
+
+/** An empty hash matches no password. */
+function withoutPasswords({ auth }: StandbyContext, names: readonly string[]): MoveBatch_Auth {
+  const removed = new Set(names.map((name) => auth.user(name)));
+  const { users, ...rest } = auth.contents();
+  return create(MoveBatch_AuthSchema, {
+    ...rest,
+    users: users.map((user) => (removed.has(user) ? { ...user, password: new Uint8Array(0) } : user)),
+  });
 }

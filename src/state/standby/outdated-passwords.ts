@@ -1,6 +1,6 @@
 /**
- * When users leave a standby without its source, by a promotion, a snapshot or a restore, its suspended passwords become
- * valid again. Every such command says so.
+ * When users leave a standby without its source, its passwords may be outdated. A promotion asks whether to keep them. A
+ * snapshot or a restore keeps them, like all access of its point in time, and says so.
  */
 import { hasOutdatedPasswords, type StandbyRecord } from "./record";
 
@@ -18,6 +18,11 @@ export function missesPasswordChanges(record: StandbyRecord | undefined): boolea
 
 export function mayHaveOldPasswords(record: StandbyRecord | undefined): boolean {
   return suspendsPasswords(record) || missesPasswordChanges(record);
+}
+
+/** Whether the source may have replaced this user's password since it was copied. */
+export function mayBeOldPassword(record: StandbyRecord | undefined, user: string): boolean {
+  return mayHaveOldPasswords(record) && !record!.access!.verifiedUsers.includes(user);
 }
 
 /** For spreading into the facts about a snapshot or a restore. */

@@ -246,12 +246,15 @@ test("a setup ends the suspension of the passwords that it sets on a stopped sta
   expect(auth.userNames().filter((name) => standby.isPasswordSuspended(name))).toEqual(["root"]);
 });
 
-test("a release keeps suspended passwords, so that a failover locks nobody out", () => {
+test.each([
+  [[], ["app", "own", "root"]],
+  [["app", "root"], ["own"]],
+])("a release that removes the passwords of %j keeps those of %j", (removedPasswords, kept) => {
   const cluster = withUsers("1");
   expect(cluster.state.standby.isPasswordSuspended("app")).toBe(true);
   cluster.change({ case: "takeOver", value: { run: "a" } });
-  cluster.change({ case: "release", value: { run: "a", revision: 100n } });
-  expect(withPassword(cluster.state.auth.contents())).toEqual(["app", "own", "root"]);
+  cluster.change({ case: "release", value: { run: "a", revision: 100n, removedPasswords } });
+  expect(withPassword(reopened(cluster.state).auth.contents())).toEqual(kept);
   expect(cluster.state.standby.isPasswordSuspended("app")).toBe(false);
 });
 

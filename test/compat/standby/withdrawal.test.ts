@@ -38,7 +38,8 @@ async function standbyWithReader(stage: Stage, start: typeof startEtcd, flags: s
   const read = (password = "old") =>
     outcomeOf(stage.client(standby.url, { name: "eve", password }).call("range", { key: bytes("key") }));
   expect(await read()).toBe("accepted");
-  const release = () => stage.migrate("--release", "--to", standby.url, "--to-user=root:secret");
+  const release = (...words: string[]) =>
+    stage.migrate("--release", "--to", standby.url, "--to-user=root:secret", ...words);
   return { server, source, standby, copy: stage.client(standby.url, root), read, release, passwordFile };
 }
 
@@ -52,7 +53,7 @@ test.each(etcdReleases)("a standby at its quota withdraws access: etcd %s", asyn
   await untilCondition(standby.url, "standby", "behind its source", rootHeaders, patienceMs);
   await source.call("userDelete", { name: "eve" });
   await untilWithdrawn(copy, "eve");
-  const run = release();
+  const run = release("--old-passwords=keep");
   await run.result();
   const isWritable = (await outcomeOf(put(copy, "own"))) === "accepted";
   expect(isWritable || run.said().includes("has a NOSPACE alarm")).toBe(true);
@@ -153,10 +154,36 @@ test.each(etcdReleases)(
     const changedAt = new Date().toISOString();
     await source.call("userChangePassword", { name: "eve", password: "new" });
     await server.kill();
-    const run = release();
+    const run = release("--old-passwords=keep");
     const { passwordsCopiedAt } = (await run.result()) as { passwordsCopiedAt: string };
     expect(passwordsCopiedAt < changedAt).toBe(true);
     expect(run.said()).toContain("the passwords were last copied from the source at");
     if (version === "3.4") expect(run.said()).toContain(outdatedPasswordsWarning);
+  },
+);
+
+test.each([
+  ["keep", "accepted"],
+  ["remove", "authentication failed"],
+])(
+  "a promotion with suspended passwords needs --old-passwords, and after %s: %s",
+  async (choice, outcome) => {
+    await using stage = new Stage();
+    const { server, source, standby, copy, read, release } = await standbyWithReader(stage, quickEtcd);
+    // The first change is copied at once. The snapshot for the second has to wait.
+    await source.call("userChangePassword", { name: "eve", password: "leaked" });
+    await until("the password is copied", async () => (await read("leaked")) === "accepted", patienceMs);
+    await source.call("userChangePassword", { name: "eve", password: "new" });
+    await untilCondition(standby.url, "standby", "Password logins are suspended", rootHeaders, patienceMs);
+    await server.kill();
+
+    expect(await release().refusal()).toMatch(/--old-passwords=remove.*--old-passwords=keep/);
+    expect(await read("leaked")).toContain("suspended");
+    expect(await outcomeOf(put(copy, "own"))).toContain("standby");
+
+    await release(`--old-passwords=${choice}`).result();
+    expect(await read("leaked")).toContain(outcome);
+    await copy.call("userChangePassword", { name: "eve", password: "new" });
+    expect(await read("new")).toBe("accepted");
   },
 );

@@ -173,7 +173,7 @@ export class StandbyOperator {
       run.hasTarget = true;
       this.#display.say(text);
     };
-    await releaseTarget(store, { ...this.#display, say }, id);
+    await releaseTarget(store, { ...this.#display, say }, this.#runs % 2 ? "remove" : "keep", id);
   }
 
   #targetStore(run: Run): Store {

@@ -206,7 +206,8 @@ export const messageLayouts: Readonly<Record<string, string>> = {
   "etcdserverpb.DowngradeInfo": "1 enabled enabled bool,2 targetVersion targetVersion string",
   "authpb.UserAddOptions": "1 no_password noPassword bool",
   "authpb.Permission": "1 permType permType enum,2 key key bytes,3 range_end rangeEnd bytes",
-  "keelson.StandbyRequest": "1 action action enum,2 run run string,3 takeovers takeovers uint32",
+  "keelson.StandbyRequest":
+    "1 action action enum,2 run run string,3 takeovers takeovers uint32,4 login login string",
   "keelson.MoveInResponse.Settings":
     "1 quotas quotas uint32,2 protected_prefixes protectedPrefixes uint32,3 issuers issuers uint32,4 moments moments uint32,5 rollbacks rollbacks uint32,6 backup_destinations backupDestinations uint32,7 has_label hasLabel bool,8 has_setup_file hasSetupFile bool,9 prefix_quotas prefixQuotas keelson.MoveInResponse.PrefixQuota repeated",
   "keelson.MoveInResponse.Last":

@@ -86,11 +86,11 @@ export async function abandonCutOver(scene: Scene): Promise<void> {
 }
 
 async function release(scene: Scene): Promise<void> {
-  const { etcd, observer, standby } = scene;
+  const { etcd, observer, standby, rng } = scene;
   await observer.stop();
   await observer.compare([etcd], true);
   const { revision } = await standby.read(await standby.leader());
-  await migrate(scene, ["--release"]);
+  await migrate(scene, ["--release", `--old-passwords=${rng.below(2) === 0 ? "keep" : "remove"}`]);
   await expectPromoted(scene, revision, (found) => found >= revision + 1e9);
 }
 
