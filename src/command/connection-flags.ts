@@ -80,7 +80,7 @@ export async function readConnection(
   flags: ConnectionFlags,
   environment: Environment,
   warn: (line: string) => void,
-  passwordPrompt = "Password: ",
+  passwordPrompt?: string,
 ): Promise<ClientOptions> {
   const { flagNames } = flags;
   const setting = (name: ConnectionFlag, given: string | boolean | undefined): Setting | undefined =>
@@ -125,10 +125,11 @@ async function readToken(path: string, shownAs: string): Promise<() => string> {
   }
 }
 
-async function readLogin(
+/** Prompts for the password, unless it is given or follows a colon in `user`. */
+export async function readLogin(
   user: string | undefined,
   password: string | undefined,
-  prompt: string,
+  prompt = "Password: ",
 ): Promise<Login | undefined> {
   if (!user) return undefined;
   if (password) return { name: user, password };

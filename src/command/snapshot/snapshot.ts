@@ -7,12 +7,14 @@ import { BadUsage, inPlace } from "../../config/bad-usage";
 import { parseClientEndpoints } from "../../config/client-endpoints";
 import { ClientTlsSettings } from "../../config/client-tls";
 import { boolean, oneOf } from "../../config/flag-types";
-import { secret } from "../../config/secret-settings";
 import { checkSnapshot, type Progress } from "../../storage/snapshot-file";
 import {
+  basicAuthorization,
   clientTlsFlags,
+  connectionFlags,
   endpointDefault,
   endpointsFlag,
+  readLogin,
   tokenFileFlag,
   variableOf,
 } from "../connection-flags";
@@ -46,14 +48,8 @@ const saveFlags = {
   endpoints: endpointsFlag,
   endpoint: flag(textAs("url"), "alias for --endpoints"),
   "token-file": tokenFileFlag,
-  user: flag(
-    secret("login", textAs("name:password")),
-    "user with the root role, if authentication is enabled (ETCDCTL_USER)",
-  ),
-  password: flag(
-    secret("value", textAs("password")),
-    "password, if not included in --user (ETCDCTL_PASSWORD)",
-  ),
+  user: connectionFlags.user,
+  password: connectionFlags.password,
   member: flag(textAs("member"), "name or ID of the member to take the snapshot on (default: the endpoint)", {
     offer: "member",
   }),
@@ -74,7 +70,7 @@ const saveCommand = command({
   async run({ arguments: [file], flags, say }) {
     const { member, keep = false } = flags;
     const recipients = recipientsOf(flags);
-    const authorization = authorizationOf(flags);
+    const authorization = await authorizationOf(flags);
     const settings = new ClientTlsSettings(flags, process.env);
     const endpoints = endpointsOf(flags, settings.prefersTls);
     const options = {
@@ -228,15 +224,11 @@ export const snapshotCommand: Command = {
 };
 
 /** The Authorization header from the flags. --token-file takes precedence over --user. */
-function authorizationOf(flags: SaveFlags): RestOptions["authorization"] {
+async function authorizationOf(flags: SaveFlags): Promise<RestOptions["authorization"]> {
   const token = flags.tokenFile === undefined ? undefined : followTokenFile(flags.tokenFile, "--token-file");
   if (token !== undefined) return () => `Bearer ${token()}`;
-  const user = flags.user ?? process.env["ETCDCTL_USER"] ?? "";
-  if (user === "") return undefined;
-  const password = flags.password ?? process.env["ETCDCTL_PASSWORD"];
-  const login = password === undefined ? user : `${user}:${password}`;
-  if (!login.includes(":")) throw new BadUsage("--user: the password is missing");
-  return `Basic ${Buffer.from(login).toString("base64")}`;
+  const { user = process.env["ETCDCTL_USER"], password = process.env["ETCDCTL_PASSWORD"] } = flags;
+  return basicAuthorization(await readLogin(user, password));
 }
 
 function endpointsOf({ endpoint, endpoints }: SaveFlags, secure: boolean): readonly string[] {
