@@ -22,7 +22,7 @@ export async function fetchMember(
   if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls);
   const unix = socketPathOf(endpoint);
   if (unix !== undefined) return fetch(`http://localhost${path}`, { ...named(init), unix });
-  return fetch(endpoint.replace(/\/$/, "") + path, { ...named(init), proxy: false });
+  return fetch(plainUrlOf(endpoint, path), { ...named(init), proxy: false });
 }
 
 async function fetchSecurely(
@@ -53,7 +53,12 @@ export async function fetchServer(
     return fetchMember(endpoint, path, init, tls);
   const proxy = (await import("./proxy")).proxyFor(new URL(endpoint));
   if (isSecure(endpoint)) return fetchSecurely(endpoint, path, init, tls, proxy);
-  return fetch(endpoint.replace(/\/$/, "") + path, { ...named(init), proxy: proxy?.href ?? false });
+  return fetch(plainUrlOf(endpoint, path), { ...named(init), proxy: proxy?.href ?? false });
+}
+
+/** Omits "user:password@", which `fetch` would send as a login. gRPC and https ignore it too. */
+function plainUrlOf(endpoint: string, path: string): string {
+  return endpoint.replace(/(?<=^http:\/\/)[^/]*@/i, "").replace(/\/$/, "") + path;
 }
 
 function named(init: RequestInit): RequestInit {

@@ -1,8 +1,9 @@
 import { expect, test } from "bun:test";
 import { RestClient, type RestOptions, RestUnreachable } from "./rest-client";
+import { plainRoutes } from "./test-support";
 
 const serve = (fetch: (request: Request) => Response | Promise<Response>) =>
-  Bun.serve({ port: 0, hostname: "127.0.0.1", fetch });
+  Bun.serve({ port: 0, hostname: "127.0.0.1", routes: plainRoutes, fetch });
 const clientOf = ({ url }: { url: URL }, options: Partial<RestOptions> = {}) =>
   new RestClient(url.origin, { authorization: "Bearer t", tls: undefined, timeoutMs: 60_000, ...options });
 

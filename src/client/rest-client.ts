@@ -2,6 +2,7 @@
 import { parseJsonObject } from "../base/text/json-object";
 import { connectionProblem } from "./connection-problem";
 import { fetchMember, fetchServer } from "./direct-fetch";
+import { refusalOfPlainHttp } from "./plain-probe";
 import type { ClientTls } from "./tls";
 
 export interface RestOptions {
@@ -70,6 +71,8 @@ export class RestUnreachable extends Error {
 
 /** Sends requests to one member. Paths are relative to `/api/v1`. */
 export class RestClient {
+  #servesPlainHttp = false;
+
   constructor(
     readonly endpoint: string,
     private readonly options: RestOptions,
@@ -132,11 +135,24 @@ export class RestClient {
     return this.#fetch(path, { range: `bytes=${offset}-` }, { signal });
   }
 
-  #fetch(path: string, ownHeaders: Readonly<Record<string, string>>, init: RequestInit): Promise<Response> {
+  async #fetch(
+    path: string,
+    ownHeaders: Readonly<Record<string, string>>,
+    init: RequestInit,
+  ): Promise<Response> {
     const { authorization: given, tls, bypassesProxy = false, redirect = "follow" } = this.options;
     const authorization = typeof given === "function" ? given() : given;
     const headers = { ...ownHeaders, ...(authorization !== undefined && { authorization }) };
     const send = bypassesProxy ? fetchMember : fetchServer;
+    // A body may contain passwords, keys or a snapshot.
+    const isConfidential = authorization !== undefined || init.body !== undefined;
+    if (isConfidential && /^http:/i.test(this.endpoint) && !this.#servesPlainHttp) {
+      const refusal = await refusalOfPlainHttp((probed) =>
+        send(this.endpoint, probed, { signal: init.signal ?? null, redirect: "manual" }),
+      );
+      if (refusal !== undefined) return refusal;
+      this.#servesPlainHttp = true;
+    }
     return send(this.endpoint, `/api/v1${path}`, { ...init, headers, redirect }, tls);
   }
 }

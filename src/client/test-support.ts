@@ -17,3 +17,6 @@ export async function callOnce<Name extends MethodName>(
     client.close();
   }
 }
+
+/** The routes with which a fake member passes the check of `plain-probe.ts`. */
+export const plainRoutes = { "/version": () => Response.json({}) };

@@ -1,11 +1,13 @@
 import { expect, test } from "bun:test";
+import { plainRoutes } from "../client/test-support";
 import { loadCommand } from "./commands";
 import { runCaptured } from "./framework/test-support";
 
 /** Runs a command that sends one POST. The first endpoint fails, and the second counts its requests. */
 async function putAfter(failure: Response) {
   let repeated = 0;
-  const serve = (fetch: () => Response) => Bun.serve({ hostname: "127.0.0.1", port: 0, fetch });
+  const serve = (fetch: () => Response) =>
+    Bun.serve({ hostname: "127.0.0.1", port: 0, routes: plainRoutes, fetch });
   await using first = serve(() => failure);
   await using second = serve(() => Response.json({ revision: String(++repeated) }));
   const words = ["put", "key", "value", `--endpoints=${first.url.origin},${second.url.origin}`];
@@ -33,7 +35,7 @@ test.each([
 
 test("a field that 0.2.0 does not know is reported as a missing feature", async () => {
   const rejection = () => Response.json({ detail: "The body at /at: Unexpected property." }, { status: 400 });
-  await using member = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: rejection });
+  await using member = Bun.serve({ hostname: "127.0.0.1", port: 0, routes: plainRoutes, fetch: rejection });
   const words = ["--to-revision=2", "--yes", `--endpoints=${member.url.origin}`];
   expect(await runCaptured("keelson restore", await loadCommand("restore"), words)).toMatchObject({
     code: 1,

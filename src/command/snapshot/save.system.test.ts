@@ -120,6 +120,7 @@ test("a member that retains snapshots is asked to create one and then delete it"
   onlyKeeps = true;
   expect(await run(join(root, "kept.db"))).toMatchObject({ name: "n" });
   expect(asked).toEqual([
+    "GET /version",
     "POST /api/v1/snapshots",
     "POST /api/v1/snapshots",
     "GET /api/v1/snapshots/n/content",
