@@ -17,9 +17,13 @@ const head = `#!/usr/bin/env bash
 # ETCDCTL_PASSWORD, and its TLS files from ETCDCTL_CACERT, ETCDCTL_CERT and ETCDCTL_KEY.
 set -euo pipefail`;
 
-/** A curl wrapper that honours the ETCDCTL_* variables and fails on HTTP errors. */
+/**
+ * A curl wrapper that honours the ETCDCTL_* variables and fails on HTTP errors. The login goes through a pipe, because
+ * other users can read a process's arguments.
+ */
 const curlFunction = `curl() {
-  command curl -fsS \${ETCDCTL_USER:+-u "$ETCDCTL_USER\${ETCDCTL_PASSWORD:+:$ETCDCTL_PASSWORD}"} \\
+  local login=\${ETCDCTL_USER:+$ETCDCTL_USER\${ETCDCTL_PASSWORD:+:$ETCDCTL_PASSWORD}}
+  command curl -fsS --config <(printf %s "$login" | sed 's/[\\"]/\\\\&/g; s/.*/user = "&"/') \\
     \${ETCDCTL_CACERT:+--cacert "$ETCDCTL_CACERT"} \${ETCDCTL_CERT:+--cert "$ETCDCTL_CERT" --key "$ETCDCTL_KEY"} "$@"
 }`;
 

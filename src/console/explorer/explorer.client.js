@@ -35,16 +35,18 @@ function ask(target, init = {}) {
   return fetch("x-form-token" in headers ? `/ui${target}` : target, { ...init, headers });
 }
 
-/** Formats a request as a curl command. `$TOKEN` stands in for the token. */
+/** Formats a request as a curl command. `$TOKEN` stands in for the token. No secret is an argument, which others can read. */
 function curlOf({ target, init: { method, headers, body } }) {
   const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
   const words = ["curl", ...(method === "GET" ? [] : ["-X", method]), quoted(location.origin + target)];
   const isTyped = authorization() !== undefined;
   const user = isTyped ? typedUser() : session.user;
-  if (isTyped ? user === "" : session.kind === "admin") words.push('-H "Authorization: Bearer $TOKEN"');
+  if (isTyped ? user === "" : session.kind === "admin")
+    words.push('-H @<(echo "Authorization: Bearer $TOKEN")');
   else if (user) words.push("-u", quoted(user));
   for (const [name, value] of Object.entries(headers)) words.push("-H", quoted(`${name}: ${value}`));
-  if (body !== undefined) words.push("--data-raw", quoted(body));
+  if (/password|AGE-SECRET-KEY/i.test(body ?? "")) words.push(`--data-binary @<(printf %s ${quoted(body)})`);
+  else if (body !== undefined) words.push("--data-raw", quoted(body));
   return words.join(" ");
 }
 

@@ -357,11 +357,11 @@ export async function addUser(
 }
 
 export function addCommand(request: PageRequest, name: string, noPassword = false): string | undefined {
-  return ctl(
-    request,
-    `user add ${noPassword ? "--no-password" : `--new-user-password ${passwordVariable(name)}`}`,
-    name,
-  );
+  if (noPassword) return ctl(request, "user add --no-password", name);
+  const add = ctl(request, "user add", name);
+  const password = passwordVariable(name);
+  // Other users could read an argument, so the password and its confirmation go through standard input.
+  return add && `printf '%s\\n' ${password} ${password} | ${add}`;
 }
 
 /** Grants a role to a user. Returns the equivalent command. */
