@@ -85,6 +85,7 @@ async function startCluster() {
   const printed = await start(`${connect}\n${manualBlock("client user")}printf %s "$APP_PASSWORD"`).output();
   env["APP_PASSWORD"] = printed.split("\n").at(-1)!;
 
+  await start(`${connect}\nkeelson credentials --client root`).output();
   const connection = `${manualBlock("rest: secure")}\n`;
   const curl = (words: string): Promise<string> => start(`${connection}curl -fsS ${words}`).output();
   return { cwd, env, start, curl, startMember, [Symbol.dispose]: () => network.stop() };

@@ -1,6 +1,6 @@
 /** Runs every command block of the manual's page on moving, with free ports in place of those that it names. */
 import { expect, test } from "bun:test";
-import { cpSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
@@ -39,7 +39,12 @@ test("the migration page works as documented", async () => {
   const { certFile, keyFile } = ca.issue("etcd");
   cpSync(ca.caFile, join(folder, "etcd-ca.crt"));
   const root = { name: "root", password: "root-pw" };
-  writeFileSync(join(folder, "etcd-root.password"), `${root.password}\n`);
+  const runWithPassword = (...words: Parameters<typeof run>) => {
+    const running = run(...words);
+    void running.child.stdin.write(`${root.password}\n`);
+    void running.child.stdin.flush();
+    return running;
+  };
   // The port also serves http, for the test tools.
   const flags = [
     `--cert-file=${certFile}`,
@@ -59,7 +64,7 @@ test("the migration page works as documented", async () => {
   const keelson = stage.adopt(cluster.client(), (client) => client.close());
   await put(keelson, "greeting");
   await keelson.call("userAdd", { name: "web", password: "web" });
-  expect((await run("migration: report").output()).trimEnd().split("\n")).toEqual(
+  expect((await runWithPassword("migration: report").output()).trimEnd().split("\n")).toEqual(
     [
       /^Not copied: .*alarms/,
       /^Target: .*1 key, revision 2.*saved/,
@@ -70,7 +75,7 @@ test("the migration page works as documented", async () => {
     ].map((line) => expect.stringMatching(line)),
   );
   await put(keelson, "the report changes nothing");
-  const migration = run("migration: run", "exec ", " --yes");
+  const migration = runWithPassword("migration: run", "exec ", " --yes");
   await migration.says("press Enter");
   await migration.child.stdin.write("\n");
   await migration.child.stdin.flush();
@@ -86,7 +91,7 @@ test("the migration page works as documented", async () => {
   await put(keelson, "after the snapshot");
   const again = await stage.own(startEtcd({ dataDir: join(folder, "etcd-again"), port, flags }));
   const back = stage.client(url, root);
-  expect(await run("moving back: the rest", "exec ").output()).toContain("hashkv");
+  expect(await runWithPassword("moving back: the rest", "exec ").output()).toContain("hashkv");
   expect(await hashOf(back)).toEqual(await hashOf(keelson));
   expect(await valuesOf(back)).toMatchObject({ "after the snapshot": "v" });
   await run("moving: thaw").output();

@@ -1,6 +1,6 @@
 /** A new user's path on one cluster: the README, the production page, a migration, and then the console. */
 import { expect } from "bun:test";
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { homeTrusting, TestBrowser } from "../../console/browser";
@@ -24,7 +24,7 @@ import { followReadme, installOnEach, names, urlOf } from "./first-start";
 const etcdPassword = "password-of-etcd";
 const laterNames = ["db-4", "db-5"];
 
-/** Starts an etcd with TLS and users, and gives `admin` the files that the migration page asks for. */
+/** Starts an etcd with TLS and users, and gives `admin` the file that the migration page asks for. */
 async function startSource(site: Site, admin: SystemdMachine): Promise<SystemdMachine> {
   const source = await site.add("etcd-1");
   const { etcd, etcdctl } = await ensureEtcd();
@@ -37,7 +37,6 @@ async function startSource(site: Site, admin: SystemdMachine): Promise<SystemdMa
   await source.run(`old put web/color blue; old user add root:${etcdPassword}; old user add web:web
     old role add web; old role grant-permission web --prefix readwrite web/; old user grant-role web web
     old role add root; old user grant-role root root; old auth enable`);
-  writeFileSync(join(admin.home, "etcd-root.password"), `${etcdPassword}\n`);
   return source;
 }
 
@@ -73,10 +72,11 @@ isolatedTest(
     expect((await first.attempt("keelson doctor")).out).toContain("Add a backup schedule");
 
     const source = await startSource(site, first);
-    expect(await first.run(manualBlock("migration: report"))).toContain("Root password: replaced");
-    expect(await first.answer(manualBlock("migration: run"), { "[y/N]": "y", "press Enter": "" })).toContain(
-      "migration complete",
-    );
+    const login = { "Password: ": etcdPassword };
+    expect(await first.answer(manualBlock("migration: report"), login)).toContain("Root password: replaced");
+    expect(
+      await first.answer(manualBlock("migration: run"), { ...login, "[y/N]": "y", "press Enter": "" }),
+    ).toContain("migration complete");
     await first.run("scp credentials/ca.crt etcd-1:");
     const read = async (client: string): Promise<unknown> =>
       (JSON.parse(await source.run(`${client} --user web:web get web/color -w json`)) as { kvs: unknown })
