@@ -5,6 +5,7 @@ import { dirname } from "node:path";
 import { generateIdentity } from "../base/crypto/age/keys";
 import { keyBytes } from "../base/crypto/cipher";
 import { messageOf } from "../base/errors";
+import { keepOutOfGit } from "../base/files/git-exclude";
 import { BadUsage } from "../config/bad-usage";
 import { boolean } from "../config/flag-types";
 import { systemDisk } from "../storage/disk";
@@ -79,11 +80,12 @@ export const keygenCommand = command({
     age: flag(boolean, "create an age identity (private key) for backups, and print its public key"),
     "write-out": writeOutFlag,
   },
-  async run({ flags, arguments: [path] }) {
+  async run({ flags, arguments: [path], say }) {
     if (path === "" || path === "-")
       throw new BadUsage("expected the name of a new file; the secret is never printed");
     const { text, json, lines } = flags.age === true ? newIdentity(path) : await newSecret(path);
     writeKeyFile(path, text);
+    keepOutOfGit(path, say);
     printLines(flags.writeOut === "json" ? [JSON.stringify({ file: path, ...json })] : lines);
   },
 });

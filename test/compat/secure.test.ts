@@ -138,7 +138,7 @@ test("keelson credentials prints curl and etcdctl commands that work, and keeps 
   const lines = (await credentials("--client=root")).split("\n").map((line) => line.trim());
   const { etcdctl } = await ensureEtcd();
   for (const program of ["curl", "etcdctl"]) {
-    const line = lines.find((one) => one.startsWith(`${program} --`))!.replace(/^etcdctl/, etcdctl);
+    const line = lines.find((one) => one.includes(`${program} --`))!.replace("etcdctl --", `${etcdctl} --`);
     expect(await Bun.spawn(["sh", "-c", line], { stderr: "ignore" }).stdout.text()).toContain(urlOf(m3));
   }
   for (const file of ["root.password", "root.key"]) expect(statSync(join(dir, file)).mode & 0o077).toBe(0);

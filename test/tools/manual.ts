@@ -49,7 +49,7 @@ export function manualBlock(mark: string): string {
 }
 
 const basicTools =
-  "base64 bash cat chmod cp curl cut date echo grep head ln ls mkdir mv rm sed sh sleep tail tr which".split(
+  "base64 bash cat chmod cp curl cut date echo grep head ln ls mkdir mktemp mv rm sed sh sleep tail tr which".split(
     " ",
   );
 

@@ -8,6 +8,7 @@ import { flag, nonEmpty, type ValuesOf, wholeNumber } from "../framework/flag";
 import { complain, print } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
 import { type BrowserFiles, ensureBrowserFiles } from "./browser-files";
+import { createIgnoredDirectory } from "../../base/files/git-exclude";
 import { BadFolder } from "./files";
 import { CertificateFolder, type Made, type Wishes } from "./folder";
 import { caName, type MemberHosts, ownerName, parseMembers, peerCaName } from "./owners";
@@ -90,6 +91,7 @@ function create(members: readonly MemberHosts[], { dir, client, days }: Flags): 
   }
   const folder = new CertificateFolder(dir);
   const clients = client ?? (folder.hasCa ? [] : [clientDefault]);
+  createIgnoredDirectory(dir);
   return folder.create({ members, clients, days });
 }
 

@@ -4,6 +4,7 @@ import { existsSync, renameSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { issueClientCertificate, statedGenerationOf } from "../../base/crypto/client-certificate";
 import { type CaSecrets, isDerivedCa } from "../../base/crypto/secret-ca";
+import { createIgnoredDirectory, keepOutOfGit } from "../../base/files/git-exclude";
 import { shellQuoted } from "../../base/text/shell-words";
 import { certificatesPem, readCas, readCertificates } from "../../client/x509/pem";
 import { BadUsage } from "../../config/bad-usage";
@@ -86,6 +87,7 @@ export const credentialsCommand = command({
       keyFile: join(dir, `${name}.key`),
       until: new Date(Date.now() + days * 86_400_000).toISOString(),
     }));
+    createIgnoredDirectory(dir);
     write([
       { path: caFile, text: caFileText(secrets, ownCaFile), replace: true },
       ...clients.flatMap((client) => clientFiles(client, secrets, days, generationFor(client, known))),
@@ -96,7 +98,7 @@ export const credentialsCommand = command({
     if (secrets.length > 1) say(rotationNote);
     const passwordFile = join(dir, "root.password");
     const setsPassword = flags.resetPassword === true || (await needsPassword(userOf("root"), remote, say));
-    if (setsPassword) await resetPassword(remote, passwordFile);
+    if (setsPassword) await resetPassword(remote, passwordFile, say);
     const written = { endpoints, caFile, ...(setsPassword && { passwordFile }), clients };
     const secretFile = resolve(flags.clusterSecretFile ?? secretFileVariable(process.env)!.text);
     printLines(
@@ -167,7 +169,7 @@ function missingUserWarning(name: string): string {
 }
 
 /** The password is stored before it is set, and replaces the previous file only afterwards. */
-async function resetPassword(remote: Remote, path: string): Promise<void> {
+async function resetPassword(remote: Remote, path: string, say: (line: string) => void): Promise<void> {
   const password = randomBytes(16).toHex();
   const pending = `${path}.pending`;
   write([{ path: pending, text: `${password}\n`, mode: keyMode, replace: true }]);
@@ -176,11 +178,15 @@ async function resetPassword(remote: Remote, path: string): Promise<void> {
   const checkWith = `the password in ${pending}, or pass --reset-password`;
   await sendRequest(remote, { method: "POST", path: "/apply", body, checkWith });
   renameSync(pending, path);
+  keepOutOfGit(path, say);
 }
 
 function linesOf({ endpoints, caFile, passwordFile, clients }: Written, secretFile: string): string[] {
   const [ca, all, first] = [caFile, endpoints.join(), endpoints[0]!].map(shellQuoted);
-  const user = passwordFile === undefined ? "root" : `"root:$(cat ${shellQuoted(passwordFile)})"`;
+  // Other users can read a process's arguments, so the password goes through standard input or a variable.
+  const password = passwordFile && `$(cat ${shellQuoted(passwordFile)})`;
+  const curl = password ? `echo "user = root:${password}" | curl --config -` : "curl --user root";
+  const etcdctl = password ? `ETCDCTL_PASSWORD=${password} etcdctl` : "etcdctl";
   const { certFile = "NAME.crt", keyFile = "NAME.key" } = clients[0] ?? {};
   return [
     `CA certificate: ${caFile}`,
@@ -193,9 +199,9 @@ function linesOf({ endpoints, caFile, passwordFile, clients }: Written, secretFi
     `  export KEELSON_ENDPOINTS=${all}`,
     `  export KEELSON_SECRET_FILE=${shellQuoted(secretFile)}`,
     "curl:",
-    `  curl --cacert ${ca} -u ${user} ${first}/api/v1/members`,
+    `  ${curl} --cacert ${ca} ${first}/api/v1/members`,
     "etcdctl:",
-    `  etcdctl --endpoints ${all} --cacert ${ca} --user ${user} member list`,
+    `  ${etcdctl} --endpoints ${all} --cacert ${ca} --user root member list`,
     `Kubernetes API server${clients.length === 0 ? " (--client NAME issues the certificate)" : ""}:`,
     `  --etcd-servers=${all} --etcd-cafile=${ca} --etcd-certfile=${shellQuoted(certFile)} --etcd-keyfile=${shellQuoted(keyFile)}`,
     "Console:",

@@ -4,6 +4,8 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync 
 import { dirname } from "node:path";
 import { attempt } from "../../base/attempt";
 import { messageOf } from "../../base/errors";
+import { keepOutOfGit } from "../../base/files/git-exclude";
+import { complain } from "../framework/output";
 
 export const keyMode = 0o600;
 
@@ -53,6 +55,7 @@ export function write(outputs: readonly Output[]): void {
       writeFileSync(target, text, { flag: replace ? "w" : "wx", mode, flush: true });
       if (replace) renameSync(target, path);
       else created.push(path);
+      if (mode === keyMode) keepOutOfGit(path, complain);
     }
   } catch (error) {
     for (const path of created) rmSync(path, { force: true });

@@ -3,10 +3,12 @@ import { randomBytes, X509Certificate } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { readRandomSecrets } from "../../base/crypto/random-secrets";
+import { keepNewDirectoryOutOfGit } from "../../base/files/git-exclude";
 import { stableCaBundle } from "../certs/ca-bundle";
 import { certificateBlocks } from "../../client/x509/pem";
 import type { TlsSetup } from "../../deploy/tls-lines";
 import { CertificateFolder } from "../certs/folder";
+import { complain } from "../framework/output";
 import { type FileResult, writeWholeFile } from "./directory";
 
 const composeMembers = ["keelson-1", "keelson-2", "keelson-3"];
@@ -96,6 +98,7 @@ function deriveCa(directory: string, path: string): FileResult {
 /** Also creates the backup directory, because members do not form a cluster while they cannot list it. */
 export function makeLocalSecrets(directory: string, setup: TlsSetup): FileResult[] {
   makePrivateDirectory(directory);
+  keepNewDirectoryOutOfGit(join(directory, "backups"), complain);
   mkdirSync(join(directory, "backups"), { recursive: true, mode: 0o700 });
   const tls =
     setup === "secure"

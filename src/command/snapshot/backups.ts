@@ -17,6 +17,7 @@ import { parsePointInTime, parseRevision } from "../../config/backups/point-text
 import { buildDatabase } from "../../backup/replay";
 import { failedVerification, verifyPlan } from "../../backup/verify";
 import { noKeys, throwawayKeys } from "../../base/crypto/data-keys";
+import { keepOutOfGit } from "../../base/files/git-exclude";
 import { workFolderIn } from "../../base/files/work-folder";
 import { formatTime, parseTimeMs } from "../../base/text/time";
 import { BadValue, custom, type FlagType } from "../../config/flag-types";
@@ -227,6 +228,7 @@ async function fetchBackup(source: string, file: string, call: BackupCall): Prom
       ),
     progressOf(flags),
   );
+  keepOutOfGit(file, call.say);
   printWithWarnings(call, {
     file,
     backup: backup.name,

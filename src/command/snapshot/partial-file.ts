@@ -1,7 +1,9 @@
 /** The file that `keelson snapshot save` and `ctl snapshot save` download into. */
 import { closeSync, fsyncSync, openSync, renameSync, rmSync, writeSync } from "node:fs";
 import { dirname } from "node:path";
+import { keepOutOfGit } from "../../base/files/git-exclude";
 import { systemDisk } from "../../storage/disk";
+import { complain } from "../framework/output";
 
 /** Writes to `TARGET.part`, so that an incomplete snapshot never gets the name of a complete one. */
 export class PartialFile implements Disposable {
@@ -25,6 +27,7 @@ export class PartialFile implements Disposable {
     fsyncSync(this.#descriptor);
     renameSync(this.path, this.target);
     systemDisk().syncDirectory(dirname(this.target));
+    keepOutOfGit(this.target, complain);
   }
 
   /** Deletes the file unless it was committed. */

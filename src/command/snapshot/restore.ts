@@ -4,6 +4,7 @@ import { basename, dirname, join, relative, resolve } from "node:path";
 import { Catalog } from "../../backup/catalog";
 import { lastRecipientsAt } from "../../backup/last-recipients";
 import type { DataKeys } from "../../base/crypto/data-keys";
+import { keepNewDirectoryOutOfGit } from "../../base/files/git-exclude";
 import { hex16 } from "../../base/ids";
 import type { MasterKeySources } from "../../base/crypto/master-key-source";
 import {
@@ -34,6 +35,7 @@ import {
   type ReadOptions,
 } from "../../storage/snapshot-file";
 import { logExists } from "../../storage/wal/open-log";
+import { complain } from "../framework/output";
 
 /**
  * A data directory counts as empty if it contains only these names. A member or an aborted restore may leave
@@ -203,6 +205,7 @@ export async function inNewDirectory(
   restore: () => Restored | Promise<Restored>,
 ): Promise<Restored> {
   const existed = existsSync(dataDirectory);
+  keepNewDirectoryOutOfGit(dataDirectory, complain);
   systemDisk().makeDirectory(dataDirectory);
   const lock = lockDirectory(dataDirectory);
   try {

@@ -79,7 +79,7 @@ isolatedTest(
 
     const lineOf = (start: string): string => new RegExp(`(?<=^ +)${start}.*`, "m").exec(printed)![0];
     symlinkSync((await ensureEtcd()).etcdctl, join(network.path, "etcdctl"));
-    expect(await first.run(lineOf("etcdctl "))).toContain("https://db-3:2379");
+    expect(await first.run(lineOf("ETCDCTL_PASSWORD="))).toContain("https://db-3:2379");
     const credentials = join(first.home, "credentials");
     await writeThroughApiServer(lineOf("--etcd-servers="), credentials);
 
