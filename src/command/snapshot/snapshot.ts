@@ -3,7 +3,7 @@ import type { RestOptions } from "../../client/rest-client";
 import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { DataKeys } from "../../base/crypto/data-keys";
-import { BadUsage, inPlace } from "../../config/bad-usage";
+import { inPlace } from "../../config/bad-usage";
 import { parseClientEndpoints } from "../../config/client-endpoints";
 import { ClientTlsSettings } from "../../config/client-tls";
 import { boolean, oneOf } from "../../config/flag-types";

@@ -24,8 +24,8 @@ import { followReadme, installOnEach, names, urlOf } from "./first-start";
 const etcdPassword = "password-of-etcd";
 const laterNames = ["db-4", "db-5"];
 
-/** Starts an etcd with TLS and users, and gives `admin` the file that the migration page asks for. */
-async function startSource(site: Site, admin: SystemdMachine): Promise<SystemdMachine> {
+/** Starts an etcd with TLS and users, and gives db-1 the CA certificate that the migration page asks for. */
+async function startSource(site: Site): Promise<SystemdMachine> {
   const source = await site.add("etcd-1");
   const { etcd, etcdctl } = await ensureEtcd();
   for (const program of [etcd, etcdctl]) copyFileSync(program, join(source.root, "bin", basename(program)));
@@ -71,7 +71,7 @@ isolatedTest(
     expect(await first.run("keelson ctl member list")).toBe(members);
     expect((await first.attempt("keelson doctor")).out).toContain("Add a backup schedule");
 
-    const source = await startSource(site, first);
+    const source = await startSource(site);
     const login = { "Password: ": etcdPassword };
     expect(await first.answer(manualBlock("migration: report"), login)).toContain("Root password: replaced");
     expect(
