@@ -1,6 +1,7 @@
 /** Runs a server as a process: sets up its log, systemd notifications and signals, and ends the process. */
 import type { ServerOptions } from "../../config/server-options";
 import { loggerOver, type LogOutput, OncePerMinute, type ProcessLogger } from "../../base/log";
+import { keepNewDirectoryOutOfGit } from "../../base/files/git-exclude";
 import type { Server } from "../client-apis";
 import { runManagedServer } from "../managed/managed-server";
 import { startServer } from "../server";
@@ -135,6 +136,8 @@ export async function serve(
   try {
     const problem = whyNoLibc();
     if (problem !== undefined) throw new Error(problem);
+    for (const directory of new Set([options.dataDirectory, options.walDirectory ?? options.dataDirectory]))
+      keepNewDirectoryOutOfGit(directory, (line) => log.info(line));
     if (options.managed !== undefined) {
       return await runManagedServer(options, options.managed, log, {
         ...ends,
