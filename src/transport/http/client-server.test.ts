@@ -448,6 +448,8 @@ describe("the other paths", () => {
     expect((await fetch(`${only.url}/metrics`)).status).toBe(200);
     expect((await fetch(`${only.url}/readyz`)).status).toBe(200);
     expect((await fetch(`${only.url}/version`)).status).toBe(404);
+    const fromWebsite = { headers: { origin: "https://other.example" } };
+    expect((await fetch(`${only.url}/metrics`, fromWebsite)).status).toBe(403);
     await only.close();
   });
 

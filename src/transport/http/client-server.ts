@@ -53,7 +53,7 @@ export function createClientHttpServer(options: ClientHttpServerOptions): Requir
   const { waiting = new WaitingAnswers() } = options;
   const pages = createPages(options);
   const access = new BrowserAccess({
-    cors: options.cors ?? (metricsOnly ? ["*"] : undefined),
+    cors: options.cors,
     hostWhitelist: options.hostWhitelist ?? (metricsOnly ? ["*"] : undefined),
     ownNames: options.ownNames ?? [],
   });

@@ -7,14 +7,14 @@
 import { isIP } from "node:net";
 import type { IncomingHttpHeaders } from "node:http";
 
-/** A set of allowed names. An empty list, or one with "*", allows every name. */
+/** A set of allowed names. A list with "*" allows every name. */
 class AllowList {
   readonly all: boolean;
   readonly #names: ReadonlySet<string>;
 
-  constructor(names: readonly string[] | undefined) {
+  constructor(names: readonly string[]) {
     this.#names = new Set(names);
-    this.all = this.#names.size === 0 || this.#names.has("*");
+    this.all = this.#names.has("*");
   }
 
   has(name: string): boolean {
