@@ -63,7 +63,10 @@ test("detects files that would prevent startup", () => {
   const logs = join(directory, "none", "k.log");
   for (const [flag, problem] of [
     [`--admin-token-file=${tokens}`, `--admin-token-file: ${tokens}: has several lines`],
-    ["--peer-cert-file=/no/c --peer-key-file=/no/k", "cannot read /no/c (ENOENT)"],
+    [
+      "--listen-peer-urls=https://127.0.0.1:1 --peer-cert-file=/no/c --peer-key-file=/no/k",
+      "cannot read /no/c (ENOENT)",
+    ],
     [`--log-outputs=stderr,${logs}`, `--log-outputs: directory ${dirname(logs)} does not exist`],
   ] as const) {
     const { code, error } = check(flag.split(" "));
@@ -187,7 +190,10 @@ test.each([
   ["--s3-region=https://s3.example", "--s3-endpoint"],
   ["--data-dir=s3://bucket/data", "not a URL"],
   ["--audit-log=true", "used as a file name"],
-  ["--peer-cert-allowed-hostname=https://a:2380", "omit the scheme"],
+  [
+    "--peer-cert-allowed-hostname=https://a:2380 --peers=a,b --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=a",
+    "omit the scheme",
+  ],
 ])("%s has the form of a related flag, and causes a warning", (line, expected) => {
   const command = parseCommandLine(["--check", ...line.split(" ")], {});
   const warning = expect.stringMatching(`^${line.split("=")[0]}: .*${expected}`);

@@ -155,6 +155,7 @@ function refuseJoinOfFounder(settings: Settings, values: FlagValues, refuse: Ref
 export function readJoinTls(
   values: FlagValues,
   environment: Readonly<Record<string, string | undefined>>,
+  refuse: Refuse,
   warnings: string[],
 ): ClientTls {
   const flags = {
@@ -172,8 +173,9 @@ export function readJoinTls(
   const asksForTls =
     flags.cert ?? flags.key ?? flags.insecureSkipTlsVerify ?? (!values["certs-dir"] && flags.cacert);
   if (asksForTls && urls.length > 0 && !urls.some(isSecure))
-    warnings.push(
-      "--cacert, --cert, --key and --insecure-skip-tls-verify have no effect: --join has no https URL, so it connects without TLS",
+    refuse(
+      "join",
+      "has no https URL, so it would connect without TLS; use https, or remove --cacert, --cert, --key and --insecure-skip-tls-verify",
     );
   return new ClientTlsSettings(flags, environment).for(urls, (line) => warnings.push(line));
 }

@@ -94,6 +94,13 @@ describe("the server", () => {
     );
   });
 
+  test("one of the listeners may have no TLS yet, but not both", () => {
+    const [directory, peers] = [directoryWith(...secret), "--listen-peer-urls=http://127.0.0.1:2380"];
+    expect(optionsOf(directory, peers).clientTls?.needsClientCertificate).toBe(true);
+    const clients = "--listen-client-urls=http://127.0.0.1:2379 --client-cert-auth=false";
+    expect(() => optionsOf(directory, `${peers} ${clients}`)).toThrow("--certs-dir: encrypts nothing");
+  });
+
   test("its paths follow the rotation of a Kubernetes secret", () => {
     const directory = directoryWith(...under("..v1", secret));
     symlinkSync("..v1", join(directory, "..data"));

@@ -22,11 +22,10 @@ import {
   certificatesNameUsers,
   httpAllowListOf,
   keepaliveIntervalMsOf,
-  refuseAllowedNamesWithoutTls,
   refusePasswordsWithoutHttpListener,
   restRequestsPerSecondOf,
 } from "./rules/client-access";
-import { dataDirectoryOf, storedMemberOf } from "./rules/data-directory";
+import { dataDirectoryOf, refuseIgnoredDataDirectory, storedMemberOf } from "./rules/data-directory";
 import { refusePrioritiesWithoutName, refuseShortElectionTimeout } from "./rules/elections";
 import { logRotationOf, warnOfUnusedAuditRotation } from "./rules/log-files";
 import { refuseOpenStandbyPeers } from "./rules/standby-peers";
@@ -38,6 +37,7 @@ import { readStandbySettings } from "./standby-settings";
 import { nameOfHost } from "./stored-member";
 import { readTls } from "./tls-settings";
 import { readTracingSettings } from "./tracing-settings";
+import { rootPasswordVariableIn } from "./variables";
 
 /**
  * Builds the options. Adds warnings to `warnings`. Throws `BadUsage` for settings that cannot be used.
@@ -62,17 +62,16 @@ export function buildOptions(
   refusePasswordsWithoutHttpListener(flags);
   refuseSharedPorts(listeners, flags);
   const bootstrap = readBootstrapFlags(settings, values, listeners.peer, refuse, problems);
-  const joinTls = problems.attempt(() => readJoinTls(values, environment, warnings), {});
+  const joinTls = problems.attempt(() => readJoinTls(values, environment, refuse, warnings), {});
+  problems.attempt(() => refuseIgnoredDataDirectory(settings), undefined);
   refusePrioritiesWithoutName(flags);
   warnings.push(...featureGates.warnings);
   warnOfUnsyncedLog(flags, warnings);
   const tls = readTls([...listeners.client, ...listeners.http], listeners.metrics, listeners.peer, {
-    values,
+    ...flags,
     dataDirectory,
-    refuse,
     warnings,
   });
-  refuseAllowedNamesWithoutTls(tls.clientTls, flags);
   warnOfUnusedAuditRotation(flags, warnings);
   const advertiseClientUrls = advertisedClientUrlsOf(listeners.client, flags);
 
@@ -126,11 +125,12 @@ export function buildOptions(
     keepaliveTimeoutMs: values["grpc-keepalive-timeout"],
     fairScheduling: values["fair-scheduling"],
     gatewayEnabled: values["enable-grpc-gateway"],
-    corsOrigins: httpAllowListOf("cors", flags),
-    hostWhitelist: httpAllowListOf("host-whitelist", flags),
+    corsOrigins: httpAllowListOf(values.cors),
+    hostWhitelist: httpAllowListOf(values["host-whitelist"]),
     encryption: readEncryptionSettings(values, refuse),
     applyFile: values["apply-file"] || undefined,
     adminTokenFile: values["admin-token-file"] || undefined,
+    rootPasswordVariable: rootPasswordVariableIn(environment),
     auditLog: values["audit-log"] || "default",
     auditLogRotation: values["audit-log-rotation-config-json"],
     namesUsers: certificatesNameUsers(values),
@@ -162,8 +162,9 @@ export function buildOptions(
 }
 
 /** Removes the empty settings of those flags for which an empty value means "not set". */
-function withoutAbsent({ byFlag, warnings }: Settings): Settings {
-  return { byFlag: new Map([...byFlag].filter(([name, setting]) => !isAbsent(name, setting))), warnings };
+function withoutAbsent(settings: Settings): Settings {
+  const byFlag = new Map([...settings.byFlag].filter(([name, setting]) => !isAbsent(name, setting)));
+  return { ...settings, byFlag };
 }
 
 /** Adds the settings that follow from `--certs-dir` and `--peers`. Both need the name that is stored in the data directory. */

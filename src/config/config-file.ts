@@ -3,13 +3,15 @@
  * name or token into a number. The type of each flag decides how its text is parsed.
  */
 import { readFileSync, statSync } from "node:fs";
-import { type Document, isMap, isScalar, isSeq, type Pair, Scalar } from "yaml";
+import { type Document, isAlias, isMap, isScalar, isSeq, type Pair, Scalar } from "yaml";
 import { hasTypographicQuotes } from "../base/text/typographic-quotes";
+import { tagProblem } from "../base/text/yaml-errors";
 import { boolean } from "./flag-types";
-import { type FlagName, flagNames, flagOf, isOwnFlag } from "./flags";
+import { type FlagName, flagNames, flagOf, isFlagName, isOwnFlag } from "./flags";
 import { literalTextHint } from "./literal-text";
 import { nearestName } from "./nearest";
 import { goneNames, oldNames } from "./old-names";
+import { mayBeEmpty } from "./rules/protections";
 import { BadUsage, flagBehind, Gatherer, type Setting, type Settings, standsAlone } from "./settings";
 import { isNothing, isTemplate, pairsOf, resolved, shownKey, templateProblem, YamlFile } from "./yaml-file";
 import { settingProblem, type Shape } from "./yaml-surprises";
@@ -120,7 +122,7 @@ class ConfigReader {
 
   read(): Settings {
     const { document, lostValues, joinedValues } = this.file;
-    // Lost values only cause warnings, because a member must start with every file that release 0.2.0 accepted.
+    // Lost values only cause warnings, unless they were meant to protect something, because releases have accepted them.
     for (const message of [...lostValues, ...joinedValues]) this.#gatherer.warnings.push(message);
     const entries = document === undefined ? [] : this.#entries(document.contents, document, "");
     for (const entry of entries) {
@@ -173,24 +175,20 @@ class ConfigReader {
   #take(shown: string, name: string, entry: Entry, document: Document, candidates: readonly string[]): void {
     const shownAs = `${shown} in ${this.file.path}:${entry.line}`;
     if (flagBehind(name) !== undefined || oldNames.has(name) || goneNames.has(name)) {
-      // A key without a value sets nothing. etcd's sample files have many of them.
-      if (isNothing(entry.value)) {
-        if (this.file.isCommentedOut(entry.value))
-          this.#gatherer.warnings.push(
-            `${shownAs} is empty because # starts a comment; if # is part of the value, enclose the value in quotes`,
-          );
-        // An empty value may be intended as true, as on the command line, or may come from an unset template variable.
-        else if (standsAlone(name) || isOwnFlag(name))
-          this.#gatherer.warnings.push(
-            `${shownAs} has no value and is ignored; ${standsAlone(name) ? "set it to true or false" : "set one, or remove the line"}`,
-          );
-        return;
-      }
+      if (isNothing(entry.value)) return this.#skipEmpty(name, entry, shownAs);
       const items = isSeq(entry.value)
         ? entry.value.items.map((one) => resolved(one, document))
         : [entry.value];
       const problem = settingProblem(shapeOf(name), entry.value, items);
       if (problem !== undefined) this.#gatherer.warnings.push(`${shownAs}: ${problem}`);
+      // A flag has a key at the top level, and may have another in a block.
+      const before = isFlagName(name) ? this.#gatherer.byFlag.get(name) : undefined;
+      if (before !== undefined)
+        this.#gatherer.ignore(
+          name,
+          before.text,
+          `${before.shownAs} is overridden by ${shownAs}; remove one of them`,
+        );
       this.#gatherer.take(name, { text: valueText(name, entry.value, document, shownAs), shownAs });
       return;
     }
@@ -198,6 +196,27 @@ class ConfigReader {
     this.#unknown.push(
       `unknown setting ${shownKey(shown)} in ${this.file.path}:${entry.line}${nearest === undefined ? "" : `; did you mean ${nearest}?`}`,
     );
+  }
+
+  /** A key without a value sets nothing. etcd's sample files have many of them. */
+  #skipEmpty(name: string, { pair, value }: Entry, shownAs: string): void {
+    const gatherer = this.#gatherer;
+    if (
+      (isAlias(pair.value) && value === undefined) ||
+      (isScalar(value) && tagProblem(value.tag) !== undefined)
+    )
+      gatherer.ignore(name, undefined, `${shownAs} has no value; quote a value that starts with * or !`);
+    if (this.file.isCommentedOut(value))
+      gatherer.warnings.push(
+        `${shownAs} is empty because # starts a comment; if # is part of the value, enclose the value in quotes`,
+      );
+    // An empty value may be intended as true, as on the command line, or may come from an unset template variable.
+    else if (standsAlone(name) || isOwnFlag(name)) {
+      const fix = standsAlone(name) ? "set it to true or false" : "set one, or remove the line";
+      gatherer.warnings.push(`${shownAs} has no value and is ignored; ${fix}`);
+      if (standsAlone(name) || !mayBeEmpty(name))
+        gatherer.ignore(name, undefined, `${shownAs} has no value, so it protects nothing; ${fix}`);
+    }
   }
 }
 

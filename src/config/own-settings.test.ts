@@ -99,7 +99,7 @@ test("the file overrides a flag, and a flag overrides a variable, each with a wa
     [fileOf({ "audit-log": "file" }), "--audit-log=flag", "--apply-file=flag"],
     {
       KEELSON_APPLY_FILE: "variable",
-      KEELSON_ENCRYPTION_KEYFILE: "key",
+      KEELSON_HOLD_FEATURELEVEL: "8",
       ETCD_ROOT_PASSWORD: "secret",
     },
   );
@@ -107,7 +107,7 @@ test("the file overrides a flag, and a flag overrides a variable, each with a wa
     options: { auditLog: "file", applyFile: "flag" },
     warnings: [
       expect.stringContaining("--audit-log is ignored"),
-      expect.stringContaining("did you mean KEELSON_ENCRYPTION_KEY_FILE?"),
+      expect.stringContaining("did you mean KEELSON_HOLD_FEATURE_LEVEL?"),
       expect.stringContaining("ETCD_ROOT_PASSWORD; it does not enable authentication"),
       "KEELSON_APPLY_FILE is overridden by --apply-file",
     ],

@@ -109,6 +109,7 @@ test("by default, a member uses etcd's ports and defaults, and stores data in <n
     corsOrigins: undefined,
     hostWhitelist: undefined,
     adminTokenFile: undefined,
+    rootPasswordVariable: undefined,
     encryption: {
       key: undefined,
       oldKey: undefined,
@@ -353,10 +354,10 @@ test("listeners cannot share a port, with or without TLS, but each can ask for a
   expect(options.listenMetricsEndpoints).toMatchObject([{ port: 0 }]);
 });
 
-test("an empty list of origins or hosts allows any, as in etcd", () => {
-  expect(serve("--cors , --host-whitelist ,").options).toMatchObject({
-    corsOrigins: ["*"],
-    hostWhitelist: ["*"],
+test.each(["", ","])("the list %j of origins or hosts means the default", (list) => {
+  expect(serve(`--cors=${list} --host-whitelist=${list}`).options).toMatchObject({
+    corsOrigins: undefined,
+    hostWhitelist: undefined,
   });
 });
 
@@ -387,19 +388,18 @@ describe("TLS settings", () => {
     const { clientTls, peerTls } = serve(`--cert-file c --key-file k --listen-client-urls ${https}`).options;
     expect(clientTls).toEqual({ ...usual, certFile: "c", keyFile: "k", checksClientAddress: false });
     expect(peerTls).toBeUndefined();
-    expect(serve("--cert-file c --key-file k").options.clientTls).toBeUndefined();
   });
 
   test("a trusted CA alone makes client certificates mandatory", () => {
     const { clientTls } = serve(
-      `--cert-file c --key-file k --trusted-ca-file ca --listen-metrics-urls https://127.0.0.1:1`,
+      `--cert-file c --key-file k --trusted-ca-file ca --listen-client-urls ${https}`,
     ).options;
     expect(clientTls).toMatchObject({ needsClientCertificate: true, trustedCaFile: "ca" });
   });
 
   test("self-signed certificates are stored in the data directory and cover the listener hosts", () => {
     const { clientTls, peerTls } = serve(
-      `--data-dir /d --auto-tls --peer-auto-tls --self-signed-cert-validity 3 --listen-client-urls ${https}`,
+      `--data-dir /d --auto-tls --peer-auto-tls --self-signed-cert-validity 3 --listen-client-urls ${https} --listen-peer-urls https://localhost:2380`,
     ).options;
     expect(clientTls).toMatchObject({
       certFile: "/d/fixtures/client/cert.pem",
@@ -428,15 +428,16 @@ describe("TLS settings", () => {
     expect(tls("--tls-max-version TLS1.2")).toMatchObject({ maxVersion: "TLSv1.2" });
   });
 
-  test("allowed common names without TLS are accepted only in etcd's block of the file", () => {
+  test("allowed common names without TLS are refused, also in etcd's block of the file", () => {
     const path = configFile("client-transport-security:\n  allowed-cn: [a]\n");
-    expect(serve(`--config-file ${path}`).options.clientTls).toBeUndefined();
+    expect(refusedLine(`--config-file ${path}`)).toContain("requires client TLS");
     expect(refusedLine("--client-cert-allowed-cn a")).toContain("requires client TLS");
   });
 
   test("the configuration file has the same blocks as etcd's", () => {
     const path = configFile(`
 listen-client-urls: ${https}
+listen-peer-urls: https://127.0.0.1:2380
 client-transport-security:
   cert-file: c
   key-file: k
@@ -546,10 +547,7 @@ describe("invalid input produces a one-line error that names the field and the p
     ["--listen-peer-urls http://localhost:2379", "is already used by another listener"],
     ["--cert-file c.pem", "keelson: --cert-file: requires --key-file"],
     ["--peer-client-key-file k.pem", "--peer-client-key-file: requires --peer-client-cert-file"],
-    [
-      "--auto-tls --client-cert-auth",
-      "--client-cert-auth: requires --trusted-ca-file when used with --auto-tls",
-    ],
+    ["--auto-tls --client-cert-auth", "--client-cert-auth: requires --trusted-ca-file; set it to the CA"],
     ["--auto-tls --client-crl-file c.crl", "--client-crl-file: requires --trusted-ca-file"],
     ["--peer-auto-tls --peer-cert-allowed-cn m1", "--peer-cert-allowed-cn: requires --peer-trusted-ca-file"],
     [
@@ -692,10 +690,9 @@ describe("flags without effect are accepted with a warning", () => {
     ["--unsafe-no-fsync", "acknowledged writes can be lost"],
     ["--raft-read-timeout 5s", "--raft-read-timeout has no effect"],
     [
-      "--cert-file c --key-file k --client-cert-auth",
-      "ignoring client cert auth for this URL: http://localhost:2379",
+      "--cert-file c --key-file k --auto-tls --listen-client-urls https://127.0.0.1:1",
+      "ignoring client auto TLS since certs given",
     ],
-    ["--cert-file c --key-file k --auto-tls", "ignoring client auto TLS since certs given"],
     [
       "--cipher-suites TLS_RSA_WITH_RC4_128_SHA,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256",
       "cipher suite TLS_RSA_WITH_RC4_128_SHA is ignored",
@@ -902,6 +899,8 @@ describe("the table of flags", () => {
     const { fallback, type } = flagOf(name);
     if (fallback !== undefined) type.parse(fallback);
     const given = parseCommandLine([`--${name}=${fallback ?? "http://localhost:2379"}`], {});
-    if (name !== "initial-cluster") expect(given.kind).toBe("server");
+    // `rules/protections.test.ts` has the flags that must not be empty.
+    const isRefusedAsEmpty = given.kind === "refused" && given.reason.startsWith(`--${name} is empty`);
+    if (name !== "initial-cluster" && !isRefusedAsEmpty) expect(given.kind).toBe("server");
   });
 });

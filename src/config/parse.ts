@@ -4,8 +4,9 @@ import { buildOptions } from "./complete-options";
 import { openConfigFile } from "./config-file";
 import { type FlagName, isOwnFlag } from "./flags";
 import { refuseMissingFeatures } from "./missing-features";
+import { refuseEmptyProtections, refuseIgnoredProtections } from "./rules/protections";
 import type { ServerOptions } from "./server-options";
-import { BadUsage, type Setting, type Settings } from "./settings";
+import { BadUsage, flagBehind, type IgnoredSetting, type Setting, type Settings } from "./settings";
 import { mergeFlagsOverVariables, type ReadVariables, readVariables } from "./variables";
 
 /**
@@ -93,6 +94,7 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
   // Refuse flags that ask for an unsupported feature, even if a configuration file overrides them.
   refuseMissingFeatures(fromFlags);
   const { settings, configFile } = mergeSources(fromFlags, environment);
+  refuseEmptyProtections(settings);
   const warnings = [...settings.warnings];
   const options = {
     ...buildOptions(settings, warnings, environment),
@@ -124,6 +126,7 @@ function mergeSources(
     configFile === undefined
       ? mergeFlagsOverVariables(fromFlags, fromVariables.settings())
       : withConfigFile(configFile, fromFlags, fromVariables);
+  refuseIgnoredProtections(settings);
   return { settings, configFile };
 }
 
@@ -164,11 +167,18 @@ function withConfigFile(configFile: Setting, fromFlags: Settings, fromVariables:
     { ...fromFlags, byFlag: new Map([...fromFlags.byFlag].filter(([name]) => applies(name))) },
     fromVariables.settings(applies),
   );
-  const ignored = [...fromFlags.byFlag, ...fromVariables.given].flatMap(([name, { shownAs }]) =>
-    applies(name)
-      ? []
-      : `${shownAs} is ignored because the configuration file ${configFile.text} takes precedence`,
-  );
+  const warnings: string[] = [];
+  const ignored: IgnoredSetting[] = [];
+  for (const [name, { text, shownAs }] of [...fromFlags.byFlag, ...fromVariables.given]) {
+    if (applies(name)) continue;
+    const warning = `${shownAs} is ignored because the configuration file ${configFile.text} takes precedence`;
+    warnings.push(warning);
+    const flag = flagBehind(name);
+    // Images and systemd units set this variable for every start.
+    const isPreset = flag === "data-dir" && shownAs !== "--data-dir";
+    if (flag !== undefined && !isPreset)
+      ignored.push({ flag, text, problem: `${warning}; set ${flag} in that file, or remove ${shownAs}` });
+  }
   const byFlag = new Map([...fromFile.byFlag, ...own.byFlag]);
   for (const [required, dependents] of dependentFlags) {
     if (byFlag.get(required)?.text) continue;
@@ -178,11 +188,12 @@ function withConfigFile(configFile: Setting, fromFlags: Settings, fromVariables:
       const setting = own.byFlag.get(name);
       if (!setting?.text) continue;
       byFlag.delete(name);
-      ignored.push(`${setting.shownAs} has no effect without --${required}`);
+      warnings.push(`${setting.shownAs} has no effect without --${required}`);
     }
   }
   return {
     byFlag,
-    warnings: [...fromFile.warnings, ...ignored, ...own.warnings],
+    warnings: [...fromFile.warnings, ...warnings, ...own.warnings],
+    ignored: [...fromFile.ignored, ...ignored, ...own.ignored],
   };
 }

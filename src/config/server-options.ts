@@ -66,7 +66,7 @@ export interface TlsSettings {
   readonly outgoing: { readonly certFile: string; readonly keyFile: string } | undefined;
   /** Whether only clients with a certificate are let in. */
   readonly needsClientCertificate: boolean;
-  /** The CAs that must have signed the other side's certificate. Undefined: the system's CAs. */
+  /** The CAs that must have signed the other side's certificate. Undefined: servers are verified with the system's CAs. */
   readonly trustedCaFile: string | undefined;
   /** Revoked certificates, in PEM or DER form. */
   readonly crlFile: string | undefined;
@@ -293,6 +293,8 @@ export interface ServerOptions {
    * The file that holds the admin token for the REST API. If undefined, only callers on this machine may use that API.
    */
   readonly adminTokenFile: string | undefined;
+  /** The name of a variable such as ETCD_ROOT_PASSWORD, which is set but does not enable authentication. */
+  readonly rootPasswordVariable: string | undefined;
   readonly encryption: EncryptionSettings;
   /** The setup that is applied before clients are served. */
   readonly applyFile: string | undefined;

@@ -10,10 +10,20 @@ import { admitted } from "./secret-settings";
 
 export { BadUsage, inPlace, type Setting };
 
+/** A setting that was meant for `flag`, but does not take effect. See `rules/protections.ts`. */
+export interface IgnoredSetting {
+  readonly flag: FlagName;
+  /** Undefined if the value was lost. */
+  readonly text: string | undefined;
+  /** The error, with its fix, for a rule that does not allow ignoring the setting. */
+  readonly problem: string;
+}
+
 /** The effective settings by flag. Flags that are not set are absent. */
 export interface Settings {
   readonly byFlag: ReadonlyMap<FlagName, Setting>;
   readonly warnings: readonly string[];
+  readonly ignored: readonly IgnoredSetting[];
 }
 
 /**
@@ -43,6 +53,7 @@ export function secrecyOf(name: string): Secrecy | undefined {
 export class Gatherer {
   readonly byFlag = new Map<FlagName, Setting>();
   readonly warnings: string[] = [];
+  readonly #ignored: IgnoredSetting[] = [];
   readonly #gates = new Map<string, Setting>();
   readonly #throughOldName = new Map<FlagName, string>();
 
@@ -84,6 +95,12 @@ export class Gatherer {
     }
   }
 
+  /** Records a setting that does not take effect. `name` may be a current flag name or an old one. */
+  ignore(name: string, text: string | undefined, problem: string): void {
+    const flag = flagBehind(name);
+    if (flag !== undefined) this.#ignored.push({ flag, text, problem });
+  }
+
   #refuseBoth(name: FlagName, one: string, other: string | undefined): void {
     if (other === undefined) return;
     throw new BadUsage(`${one} and ${other} set the same option; specify only ${name}`);
@@ -103,7 +120,7 @@ export class Gatherer {
         shownAs: said === undefined ? shownAs : `${said.shownAs}, ${shownAs}`,
       });
     }
-    return { byFlag: this.byFlag, warnings: this.warnings };
+    return { byFlag: this.byFlag, warnings: this.warnings, ignored: this.#ignored };
   }
 }
 

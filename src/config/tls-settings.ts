@@ -1,47 +1,46 @@
 /** Combines the TLS flags of the client listeners, or of the peer listener, by etcd's rules. */
 import { join } from "node:path";
-import type { FlagValues, Refuse } from "./flags";
+import type { Refuse } from "./flags";
+import type { ParsedFlags } from "./parsed-flags";
 import {
   checksClientAddress,
   hasCertificate,
+  type IsGiven,
   isSelfSigned,
   type Listener,
   needsClientCertificate,
+  refuseAuthWithoutCa,
   refuseBothAllowLists,
   refuseIncompleteKeyPairs,
-  refuseSelfSignedAuthWithoutCa,
+  refuseRestrictionsWithoutTlsUrl,
   refuseSelfSignedPeersWithCa,
   refuseTlsMetricsWithoutCertificate,
   refuseTlsUrlWithoutCertificate,
   refuseUnenforcedRestrictions,
+  refuseUnusedCertificate,
   refuseValidityOutOfRange,
   tlsFlagsOf,
-  warnOfAutoTlsWithoutTlsUrl,
   warnOfAvoidableAllowLists,
   warnOfIgnoredAutoTls,
   warnOfPlainUrls,
-  warnOfRestrictionsWithoutTls,
-  warnOfTrustInSystemCas,
 } from "./rules/listener-tls";
 import { readTlsProtocol, type TlsProtocol } from "./rules/tls-protocol";
 import { type Endpoint, hasTls, type TlsSettings } from "./server-options";
 
-interface TlsInput {
-  readonly values: FlagValues;
+interface TlsInput extends ParsedFlags {
   readonly dataDirectory: string;
-  readonly refuse: Refuse;
   readonly warnings: string[];
 }
 
 /**
  * Reads the TLS settings for clients and for peers. Each result is undefined if its listener has no certificate.
- * `clientTls` is also undefined if no URL uses TLS, because etcd then ignores the certificate files.
+ * `clientTls` is also undefined if no URL uses TLS, as with `--certs-dir` for peers only.
  */
 export function readTls(
   clientEndpoints: readonly Endpoint[],
   metricsEndpoints: readonly Endpoint[],
   peerEndpoints: readonly Endpoint[],
-  { values, dataDirectory, refuse, warnings }: TlsInput,
+  { values, shown, dataDirectory, refuse, warnings }: TlsInput,
 ): { readonly clientTls: TlsSettings | undefined; readonly peerTls: TlsSettings | undefined } {
   const client: Listener = {
     kind: "client",
@@ -51,34 +50,41 @@ export function readTls(
   };
   const peer: Listener = { kind: "peer", endpoints: peerEndpoints, flags: tlsFlagsOf("peer"), values };
   const protocol = readTlsProtocol(values, refuse, warnings);
-  checkListener(client, refuse, warnings);
+  const isGiven: IsGiven = (name) => String(values[name] || "") !== "" && shown(name) !== shown("certs-dir");
+  checkListener(client, isGiven, refuse, warnings);
   refuseTlsMetricsWithoutCertificate(metricsEndpoints, client, refuse);
-  checkListener(peer, refuse, warnings);
+  checkListener(peer, isGiven, refuse, warnings);
   // `values.join` is undefined if --join could not be parsed.
   const joinEndpoints = (values.join as readonly Endpoint[] | undefined) ?? [];
   const usesClientTls = [...clientEndpoints, ...metricsEndpoints, ...joinEndpoints].some(hasTls);
+  const usesPeerTls = peerEndpoints.some(hasTls);
+  if (!usesClientTls) refuseUnusedCertificate(client, isGiven, refuse);
+  if (!usesPeerTls) refuseUnusedCertificate(peer, isGiven, refuse);
+  if (values["certs-dir"] !== "" && !usesClientTls && !usesPeerTls)
+    refuse(
+      "certs-dir",
+      "encrypts nothing, because no URL uses TLS; use https in --listen-client-urls and --listen-peer-urls, or remove it",
+    );
   return {
     clientTls: usesClientTls ? settingsOf(client, protocol, dataDirectory) : undefined,
     peerTls: settingsOf(peer, protocol, dataDirectory),
   };
 }
 
-function checkListener(listener: Listener, refuse: Refuse, warnings: string[]): void {
+function checkListener(listener: Listener, isGiven: IsGiven, refuse: Refuse, warnings: string[]): void {
   refuseIncompleteKeyPairs(listener, refuse);
   warnOfIgnoredAutoTls(listener, warnings);
   warnOfPlainUrls(listener, warnings);
-  warnOfRestrictionsWithoutTls(listener, warnings);
-  warnOfAutoTlsWithoutTlsUrl(listener, warnings);
   refuseTlsUrlWithoutCertificate(listener, refuse);
-  // A listener without a certificate has no TLS, and its other TLS flags are ignored.
-  if (!hasCertificate(listener)) return;
-  refuseSelfSignedAuthWithoutCa(listener, refuse);
-  refuseBothAllowLists(listener, refuse);
-  refuseUnenforcedRestrictions(listener, refuse);
-  warnOfAvoidableAllowLists(listener, warnings);
-  warnOfTrustInSystemCas(listener, warnings);
-  refuseSelfSignedPeersWithCa(listener, refuse);
-  refuseValidityOutOfRange(listener, refuse);
+  if (hasCertificate(listener)) {
+    refuseAuthWithoutCa(listener, refuse);
+    refuseBothAllowLists(listener, refuse);
+    refuseUnenforcedRestrictions(listener, refuse);
+    warnOfAvoidableAllowLists(listener, warnings);
+    refuseSelfSignedPeersWithCa(listener, refuse);
+    refuseValidityOutOfRange(listener, refuse);
+  }
+  refuseRestrictionsWithoutTlsUrl(listener, isGiven, refuse);
 }
 
 function settingsOf(

@@ -60,8 +60,16 @@ export function readVariables(environment: Readonly<Record<string, string | unde
     if (prefix === undefined || used.has(variable) || value === undefined || ofService.test(variable))
       continue;
     const name = variable.slice(prefix.length).toLowerCase().replaceAll("_", "-");
-    const hint = hintFor(prefix, name, allNames);
+    const meant = meantName(name, allNames);
+    const rightName = meant && variableName(prefix, meant);
+    const hint = hints.get(name) ?? (rightName === undefined ? "" : `; did you mean ${rightName}?`);
     gatherer.warnings.push(`ignoring unknown environment variable ${variable}${hint}`);
+    if (meant !== undefined)
+      gatherer.ignore(
+        meant,
+        value.trim(),
+        `unknown environment variable ${variable} has no effect; set ${rightName} instead, or unset it`,
+      );
   }
   return {
     configFile,
@@ -73,13 +81,29 @@ export function readVariables(environment: Readonly<Record<string, string | unde
   };
 }
 
-function hintFor(prefix: string, name: string, names: readonly string[]): string {
-  // Some etcd images enable authentication with this variable, so users expect it to protect their data.
-  if (name === "root-password")
-    return "; it does not enable authentication: to do so, define the user root in --apply-file";
-  if (name === "secret-file") return "; a server reads its secret from KEELSON_CLUSTER_SECRET_FILE";
-  const nearest = nearestName(name, names);
-  return nearest === undefined ? "" : `; did you mean ${variableName(prefix, nearest)}?`;
+/** Unknown names that are not typing mistakes. */
+const hints: ReadonlyMap<string, string> = new Map([
+  ["root-password", "; it does not enable authentication: to do so, define the user root in --apply-file"],
+  ["secret-file", "; a server reads its secret from KEELSON_CLUSTER_SECRET_FILE"],
+]);
+
+function meantName(name: string, names: readonly string[]): string | undefined {
+  if (hints.has(name)) return undefined;
+  // Other programs take a secret itself in such a variable.
+  return names.includes(`${name}-file`) ? `${name}-file` : nearestName(name, names);
+}
+
+/**
+ * The variable with which some etcd images enable authentication, so that users expect it to protect their data. Undefined
+ * under the scripts of those images, which set ETCD_DAEMON_USER and need a running member to enable authentication.
+ */
+export function rootPasswordVariableIn(
+  environment: Readonly<Record<string, string | undefined>>,
+): string | undefined {
+  if (environment["ETCD_DAEMON_USER"]) return undefined;
+  return variablePrefixes
+    .flatMap((prefix) => [`${prefix}ROOT_PASSWORD`, `${prefix}ROOT_PASSWORD_FILE`])
+    .find((variable) => environment[variable]?.trim());
 }
 
 /** Combines both sources. Flags take precedence, and a warning names each variable that is ignored. */
@@ -91,5 +115,5 @@ export function mergeFlagsOverVariables(fromFlags: Settings, fromVariables: Sett
     if (loser !== undefined) warnings.push(`${loser.shownAs} is overridden by ${setting.shownAs}`);
     byFlag.set(name, setting);
   }
-  return { byFlag, warnings };
+  return { byFlag, warnings, ignored: [...fromFlags.ignored, ...fromVariables.ignored] };
 }

@@ -35,6 +35,7 @@ test("a certificate that expires within 30 days is logged once, and its days lef
     ...pairOf("", soon),
     ...pairOf("peer-", later),
     `--peer-trusted-ca-file=${authority.caFile}`,
+    "--listen-peer-urls=https://127.0.0.1:2",
   ];
   const tls = openTls(optionsOf("--listen-client-urls=https://127.0.0.1:2379", ...flags), log);
   expect(log.lines.map(({ fields }) => fields)).toEqual([{ file: soon.certFile, days: 7 }]);

@@ -86,10 +86,10 @@ test("a token in quotes is reported", async () => {
   expect(server.log()).toContain("enclosed in quotes");
 });
 
-test("secure without a value causes a warning", async () => {
+test("secure without a value is refused", async () => {
   const { code, text } = await run(["--check", `--config-file=${fileWith("name: a\nsecure:")}`]);
-  expect(code).toBe(0);
-  expect(text).toMatch(/warning: secure in .*:2 has no value/);
+  expect(code).toBe(2);
+  expect(text).toMatch(/keelson: secure in .*:2 has no value/);
 });
 
 test("an import warns about etcdctl's JSON with decoded keys", async () => {

@@ -19,9 +19,6 @@ const file = "--config-file=config.yaml";
 const key = "0123456789abcdef".repeat(4);
 
 test.each([
-  ["0.3.0", `${joining} --cacert=ca.crt`, "connects without TLS"],
-  ["0.3.0", `${joining} --cert=a.crt --key=a.key`, "connects without TLS"],
-  ["0.3.0", `${joining} --insecure-skip-tls-verify`, "connects without TLS"],
   ["0.3.0", `${file} --cluster-size=3 --force-new-cluster-on=a`, "no effect without --peers"],
   ["0.3.0", `${file} --join-user=root --join-as-learner --cacert=ca.crt`, "no effect without --join"],
   ["0.3.0", `${file} --http-client-cert-auth=false`, "no effect without --listen-client-http-urls"],
@@ -37,6 +34,9 @@ test.each([
 });
 
 test.each([
+  [`${joining} --cacert=ca.crt`, "would connect without TLS"],
+  [`${joining} --cert=a.crt --key=a.key`, "would connect without TLS"],
+  [`${joining} --insecure-skip-tls-verify`, "would connect without TLS"],
   ["--client-cert-allowed-cn=web", "requires client TLS"],
   ["--peers=127.0.0.1 --cluster-secret-file=comment.secret", "only comments"],
   [`${file} --cluster-secret-file=cluster.secret`, "requires --peers"],

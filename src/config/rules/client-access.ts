@@ -1,7 +1,6 @@
 /** Decides how clients are identified, and what limits their connections and requests. */
 import type { FlagValues } from "../flags";
 import type { ParsedFlags } from "../parsed-flags";
-import type { TlsSettings } from "../server-options";
 
 /** A trusted CA alone makes certificates mandatory, but does not turn their common names into user names. */
 export function certificatesNameUsers(values: FlagValues): boolean {
@@ -17,29 +16,9 @@ export function refusePasswordsWithoutHttpListener({ values, refuse }: ParsedFla
     );
 }
 
-/** Without TLS, the allowed common names would restrict nobody. */
-export function refuseAllowedNamesWithoutTls(
-  clientTls: TlsSettings | undefined,
-  { settings, refuse }: ParsedFlags,
-): void {
-  const allowedNames = settings.byFlag.get("client-cert-allowed-cn");
-  if (!allowedNames?.text || clientTls !== undefined) return;
-  // etcd has this setting only in a block of its file, and ignores it without TLS.
-  const isEtcdSetting = allowedNames.shownAs.startsWith("client-transport-security");
-  if (!isEtcdSetting)
-    refuse(
-      "client-cert-allowed-cn",
-      "requires client TLS; set --cert-file, --trusted-ca-file and an https URL",
-    );
-}
-
-/** Undefined if the flag is not set, which selects a restrictive default. As in etcd, an empty list means the same as "*". */
-export function httpAllowListOf(
-  name: "cors" | "host-whitelist",
-  { settings, values }: ParsedFlags,
-): readonly string[] | undefined {
-  if (!settings.byFlag.has(name)) return undefined;
-  return values[name].length === 0 ? ["*"] : values[name];
+/** Undefined selects a restrictive default. In etcd, an empty list means "*", but it is usually an unset variable. */
+export function httpAllowListOf(names: readonly string[]): readonly string[] | undefined {
+  return names.length === 0 ? undefined : names;
 }
 
 /** Undefined if the flag is not set, because the default limit applies only to clients on other machines. */

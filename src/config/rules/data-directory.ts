@@ -2,7 +2,7 @@
 import type { FlagName } from "../flags";
 import { GivenSettings } from "../given-settings";
 import { isLoopback } from "../server-options";
-import type { Settings } from "../settings";
+import { BadUsage, type Settings } from "../settings";
 import { managedDataDirectory, noteIn, type StoredMember, storedMember } from "../stored-member";
 
 export function dataDirectoryOf(settings: Settings, hostName: string): string {
@@ -11,6 +11,15 @@ export function dataDirectoryOf(settings: Settings, hostName: string): string {
   if (textOf("peers") === "") return `${textOf("name") || "default"}.keelson`;
   const isLocalCluster = new GivenSettings(settings).value("peers").every(isLoopback);
   return managedDataDirectory(textOf("name"), hostName, isLocalCluster);
+}
+
+/**
+ * If the only data directory is ignored, the data would be stored in the working directory, which may not persist. This
+ * applies only to a first start, because an older member has its data there.
+ */
+export function refuseIgnoredDataDirectory({ byFlag, ignored }: Settings): void {
+  const given = ignored.find(({ flag, text }) => flag === "data-dir" && text);
+  if (given !== undefined && !byFlag.get("data-dir")?.text) throw new BadUsage(given.problem);
 }
 
 /** Only managed mode reads the stored name here, and `--name` takes precedence over it. */

@@ -32,6 +32,9 @@ export interface Listener {
   readonly values: FlagValues;
 }
 
+/** Whether the user has turned this flag on, or given it a value. */
+export type IsGiven = (name: FlagName) => boolean;
+
 /** As in etcd, a certificate file takes precedence over auto TLS. */
 export function isSelfSigned({ flags, values }: Listener): boolean {
   return values[flags.auto] && values[flags.certFile] === "";
@@ -84,31 +87,45 @@ export function warnOfPlainUrls({ kind, endpoints, flags, values }: Listener, wa
   }
 }
 
-/** Without a certificate there is no TLS, so these flags restrict nobody. Released versions accept them, so this only warns. */
-export function warnOfRestrictionsWithoutTls(listener: Listener, warnings: string[]): void {
-  const { kind, flags, values } = listener;
-  if (hasCertificate(listener)) return;
-  for (const name of [flags.trustedCaFile, flags.crlFile, flags.allowedCommonNames, flags.allowedHosts])
-    if (values[name].length > 0)
-      warnings.push(
-        `--${name} is ignored because ${kind} TLS is not enabled; set --${flags.certFile} and --${flags.keyFile}, and use https URLs`,
-      );
-}
-
-export function warnOfAutoTlsWithoutTlsUrl(listener: Listener, warnings: string[]): void {
+/**
+ * Without a TLS URL, these flags restrict nobody. etcd only warns. `isGiven` is false for what `--certs-dir` derives,
+ * because one directory serves both listeners, and they can switch to TLS one after the other.
+ */
+export function refuseRestrictionsWithoutTlsUrl(listener: Listener, isGiven: IsGiven, refuse: Refuse): void {
   const { kind, endpoints, flags } = listener;
-  if (isSelfSigned(listener) && !endpoints.some(hasTls))
-    warnings.push(`--${flags.auto} is set, but no ${kind} URL uses TLS; use https in --listen-${kind}-urls`);
+  if (endpoints.some(hasTls)) return;
+  const name = [
+    flags.certAuth,
+    flags.trustedCaFile,
+    flags.crlFile,
+    flags.allowedCommonNames,
+    flags.allowedHosts,
+  ].find(isGiven);
+  const certificate = hasCertificate(listener) ? "" : ` with --${flags.certFile} and --${flags.keyFile}`;
+  if (name !== undefined)
+    refuse(
+      name,
+      `requires ${kind} TLS, or else anyone can connect without a certificate; use https in --listen-${kind}-urls${certificate}, or remove it`,
+    );
 }
 
-/** As in etcd, the system's CAs are then trusted, and a public CA issues certificates to anyone who has a domain. */
-export function warnOfTrustInSystemCas(listener: Listener, warnings: string[]): void {
-  const { endpoints, flags, values } = listener;
+/** For a certificate that no URL uses. */
+export function refuseUnusedCertificate({ kind, flags }: Listener, isGiven: IsGiven, refuse: Refuse): void {
+  const name = [flags.certFile, flags.auto].find(isGiven);
+  if (name !== undefined)
+    refuse(
+      name,
+      `encrypts nothing, because no ${kind} URL uses TLS; use https in --listen-${kind}-urls, or remove it`,
+    );
+}
+
+/** etcd would trust the system's CAs, but a public CA issues certificates to anyone who has a domain. */
+export function refuseAuthWithoutCa({ flags, values }: Listener, refuse: Refuse): void {
   // With --secure, the CA is derived from the cluster secret.
-  const hasOwnCa = values[flags.trustedCaFile] !== "" || values.secure;
-  if (values[flags.certAuth] && !hasOwnCa && endpoints.some(hasTls))
-    warnings.push(
-      `--${flags.certAuth} accepts certificates from all of the system's CAs; set --${flags.trustedCaFile} to accept only your own`,
+  if (values[flags.certAuth] && values[flags.trustedCaFile] === "" && !values.secure)
+    refuse(
+      flags.certAuth,
+      `requires --${flags.trustedCaFile}; set it to the CA that issues the accepted certificates`,
     );
 }
 
@@ -131,13 +148,6 @@ export function refuseTlsMetricsWithoutCertificate(
       "listen-metrics-urls",
       "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url",
     );
-}
-
-/** Auto TLS creates no CA that could have signed a client's certificate. etcd silently ignores the flag. */
-export function refuseSelfSignedAuthWithoutCa(listener: Listener, refuse: Refuse): void {
-  const { flags, values } = listener;
-  if (isSelfSigned(listener) && values[flags.certAuth] && values[flags.trustedCaFile] === "")
-    refuse(flags.certAuth, `requires --${flags.trustedCaFile} when used with --${flags.auto}`);
 }
 
 export function refuseBothAllowLists({ flags, values }: Listener, refuse: Refuse): void {

@@ -84,6 +84,7 @@ test("a connected member could not rejoin once its peer certificate has expired,
   const ca = new TestCa(directory);
   const { certFile, keyFile } = ca.issue("peer");
   const flags = [
+    "--listen-peer-urls=https://127.0.0.1:2",
     `--peer-cert-file=${certFile}`,
     `--peer-key-file=${keyFile}`,
     `--peer-trusted-ca-file=${ca.caFile}`,

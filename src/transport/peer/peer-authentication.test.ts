@@ -28,7 +28,6 @@ test.each([
   [`${withCa} --peers https://a:2380,http://b:2380`, false, "without TLS"],
   ["--peers a,b --peer-auto-tls", false, "not required to present a certificate"],
   [tls, false, "not required to present a certificate"],
-  [`${tls} --peer-client-cert-auth`, false, "all system CAs"],
   [withCa, true, "trust the same CA"],
 ])("refuses %s (shared CA: %p)", (line, sharesCa, cause) => {
   expect(problemOf(line, sharesCa)).toContain(cause);

@@ -16,6 +16,5 @@ export function peerAuthenticationProblem(options: ServerOptions, sharesCa: bool
     return problem("peers on other machines connect without TLS");
   if (!peerTls.needsClientCertificate) return problem("peers are not required to present a certificate");
   if (peerTls.allowedCommonNames.length + peerTls.allowedHosts.length > 0) return undefined;
-  if (peerTls.trustedCaFile === undefined) return problem("the peer port trusts all system CAs");
   return sharesCa ? problem("the client port and the peer port trust the same CA") : undefined;
 }

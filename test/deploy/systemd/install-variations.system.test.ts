@@ -323,8 +323,8 @@ variation("the files of other programs in the data directory keep their owner", 
 });
 
 variation("the plan shows the warnings of --check", async (machine) => {
-  await start(machine, "env KEELSON_ENCRYPTION_KEY_FLIE=master.key keelson");
-  expect(await succeeds(machine, forced)).toContain("did you mean KEELSON_ENCRYPTION_KEY_FILE?");
+  await start(machine, "env KEELSON_LOG_LEVLE=debug keelson");
+  expect(await succeeds(machine, forced)).toContain("did you mean KEELSON_LOG_LEVEL?");
   await machine.run("echo KEELSON_SNAPSHOT_CONT=5 >> /etc/keelson/keelson.env");
   const { warnings } = JSON.parse(
     (await machine.attempt(`${forced} --dry-run -w json -- --enable-pprof`)).out,
