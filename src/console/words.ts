@@ -104,6 +104,15 @@ export interface NewMemberAddress {
   readonly peerUrl: string;
 }
 
+/** This member's URLs for a new one. It inherits the TLS flags, which require an https URL, so those come first. */
+export function modelUrlsOf(view: ClusterView, fallback: string): NewMemberAddress {
+  const { clientUrls = [], peerUrls = [] } = view.members.find(({ id }) => id === view.self) ?? {};
+  return {
+    clientUrl: clientUrls.find(isSecure) ?? clientUrls[0] ?? fallback,
+    peerUrl: peerUrls.find(isSecure) ?? peerUrls[0] ?? "",
+  };
+}
+
 /** The command that starts a new member which joins by itself. */
 export function joinCommand(
   view: ClusterView,
@@ -112,13 +121,12 @@ export function joinCommand(
   model: Model,
   memberAddress?: NewMemberAddress,
 ): string {
-  const ownUrl = clientUrlOf(view, fallback);
+  const { clientUrl: ownUrl, peerUrl } = modelUrlsOf(view, fallback);
   // A new member on another machine cannot reach this one at a loopback address, so a placeholder is shown.
   const isOutOfReach = isLocalUrl(ownUrl) && !isLocalUrl(memberAddress?.peerUrl ?? "");
   const clusterUrl = isOutOfReach
     ? ownUrl.replace(/\/\/(?:\[::1\]|[\w.]+)/, "//ADDRESS_OF_THIS_MEMBER")
     : ownUrl;
-  const [peerUrl = ""] = view.members.find(({ id }) => id === view.self)?.peerUrls ?? [];
   const { clientUrl, peerUrl: ownPeerUrl } = memberAddress ?? {
     clientUrl: `${isSecure(clusterUrl) ? "https" : "http"}://ADDRESS:2379`,
     peerUrl: `${isSecure(peerUrl) ? "https" : "http"}://ADDRESS:2380`,

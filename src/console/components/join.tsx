@@ -4,7 +4,7 @@ import type { ClusterView } from "../../service/status/cluster-status";
 import type { Html } from "../html";
 import { certificateAdvice, joinLogin, modelOf } from "../member-flags";
 import type { PageRequest } from "../page";
-import { clientUrlOf, isLocalUrl, joinCommand, localPeerUrl, type NewMemberAddress } from "../words";
+import { isLocalUrl, joinCommand, localPeerUrl, modelUrlsOf, type NewMemberAddress } from "../words";
 import { NoticeBox } from "./boxes";
 import { Commands } from "./values";
 
@@ -19,7 +19,7 @@ export function JoinCommands({
   readonly names: readonly string[];
   readonly memberAddress?: NewMemberAddress | undefined;
 }): Html {
-  const ownUrl = clientUrlOf(view, request.origin);
+  const ownUrl = modelUrlsOf(view, request.origin).clientUrl;
   const local =
     view.members.map(localPeerUrl).find((url) => url !== undefined) ??
     (isLocalUrl(ownUrl) ? ownUrl : undefined);

@@ -22,7 +22,7 @@ import {
   Time,
 } from "../components/values";
 import type { Child, Html } from "../html";
-import { memberFlags, modelOf } from "../member-flags";
+import { isSecure, memberFlags, modelOf } from "../member-flags";
 import type { Page, PageRequest, StoreAccess } from "../page";
 import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
@@ -36,6 +36,7 @@ import {
   roleText,
   skewText,
   silence,
+  modelUrlsOf,
 } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
@@ -236,7 +237,8 @@ function Silence({ member: shown, view }: Omit<Shown, "nowMs">): Html {
 /** The command that starts an added member with an empty data directory. */
 function startCommand(request: PageRequest, view: ClusterView, added: MemberView): string {
   const name = request.query.text("name") ?? added.expectedName ?? "NAME";
-  const clientUrl = request.query.text("client") ?? "http://ADDRESS:2379";
+  const scheme = isSecure(modelUrlsOf(view, request.origin).clientUrl) ? "https" : "http";
+  const clientUrl = request.query.text("client") ?? `${scheme}://ADDRESS:2379`;
   const cluster = [
     ...view.members
       .filter((one) => one.id !== added.id && one.name !== "")

@@ -22,7 +22,8 @@ import type { Action, Page, PageContent, PageRequest, PostRequest } from "../pag
 import { address } from "../query";
 import { countOf, plural } from "../../base/text/format";
 import { isFresh } from "../../service/status/member-state";
-import { freeName, nameOf } from "../words";
+import { isSecure } from "../member-flags";
+import { freeName, modelUrlsOf, nameOf } from "../words";
 import { memberOf } from "./member";
 import { JoinCommands } from "../components/join";
 import { isManaged } from "./managed";
@@ -80,7 +81,7 @@ const namePattern = /^[\w.-]{1,64}$/;
 
 /**
  * Returns the name and client URL for a new member's start command. The default name is an unused one.
- * The default client URL is the first peer URL with its port changed to 2379.
+ * The default client URL is the first peer URL with its port changed to 2379, and with TLS if this member has it.
  */
 export function newMemberSettings(
   view: ClusterView,
@@ -89,7 +90,8 @@ export function newMemberSettings(
   clientUrl?: string,
 ): NewMemberSettings {
   const { protocol, hostname } = URL.parse(urls[0] ?? "") ?? { protocol: "http:", hostname: "ADDRESS" };
-  return { name: name || freeName(view), clientUrl: clientUrl || `${protocol}//${hostname}:2379` };
+  const scheme = isSecure(modelUrlsOf(view, "").clientUrl) ? "https:" : protocol;
+  return { name: name || freeName(view), clientUrl: clientUrl || `${scheme}//${hostname}:2379` };
 }
 
 /** Checks name and client URL. Both may be empty. */

@@ -94,6 +94,12 @@ test("the command has neither this member's address, nor its certificate, nor a 
   expect(instructions.join("\n")).toMatch(/Issue certificates[^]*Replace COMMAND[^]*all addresses/);
 });
 
+test("on loopback, a new member gets the https URL of a member that also has an http one", () => {
+  const line =
+    "--peers 127.0.0.1:2380 --auto-tls --listen-client-urls http://127.0.0.1:2379,https://127.0.0.1:2379";
+  expect(growing(line, ["http://127.0.0.1:2380"]).commands[0]).toContain(" --listen-client-urls https://");
+});
+
 test("on loopback, each new member gets its own name, directory and ports", () => {
   const line =
     "--peers 127.0.0.1:2380 --name db-1 --data-dir /d/db-1 --listen-client-urls http://127.0.0.1:2379";

@@ -171,7 +171,9 @@ export function onThisMachine(growth: Omit<Growth, "count">, names: readonly str
     for (const { name: flag, value } of givenAmong(settings, ["data-dir", "wal-dir"]))
       own[flag] = join(dirname(value), flag === "wal-dir" ? `${name}-wal` : name);
     for (const flag of flags) {
-      const url = valueOf(settings, flag)!.split(",")[0]!;
+      const urls = valueOf(settings, flag)!.split(",");
+      // The member inherits the TLS flags, which require a TLS URL.
+      const url = urls.find((one) => schemeOf(one).endsWith("s")) ?? urls[0]!;
       while (used.has(++port));
       own[flag] = urlOf(schemeOf(url).replace("unix", "http"), hostOfUrl(url), port);
     }
