@@ -45,7 +45,10 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
     case "check": {
       const { showSettings } = await import("./command/check");
       const { refusalOfEmptyStart } = await import("./server/restore-from/empty-start-refusal");
-      process.exitCode = showSettings({ ...parsed, refusal: await refusalOfEmptyStart(parsed.options) });
+      const { refusalOfRootPassword } = await import("./server/root-password");
+      const refusal =
+        (await refusalOfRootPassword(parsed.options)) ?? (await refusalOfEmptyStart(parsed.options));
+      process.exitCode = showSettings({ ...parsed, refusal });
       break;
     }
     case "print":

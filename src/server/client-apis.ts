@@ -27,6 +27,7 @@ import type { DirectoryLock } from "../storage/lock";
 import { createClientHttpServer } from "../transport/http/client-server";
 import { forPasswordListener } from "../transport/http/access/password-listener";
 import type { Tracer } from "../tracing/tracer";
+import { refuseServingWithRootPassword } from "./root-password";
 import { countClientErrors, openConnections, sampleClients } from "./client-metrics";
 import { exposureOf } from "./exposure";
 import { guardedDestinations } from "./restore-from/open";
@@ -111,6 +112,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
   // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
   await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
+  await refuseServingWithRootPassword(options, member, parts.becomesReady);
   void standby.run();
   // A standby writes its token at the first use, and the operator needs it before that.
   guard.adminToken();

@@ -35,6 +35,7 @@ import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
 import { openRestoreIo } from "./restore-from/open";
 import { restoreSingleMember } from "./restore-from/single-member";
+import { refuseNewClusterWithRootPassword } from "./root-password";
 import { withCopyAdvice } from "../bootstrap/restore-advice";
 import { LogDamagedError } from "../storage/wal/errors";
 import { type ServerEnds, startMember } from "./start-member";
@@ -77,6 +78,7 @@ export async function withHost<Result>(
   const secrets = secretFile?.cas;
   const downgrade = downgradeProblem(options);
   if (downgrade !== undefined) throw new BootstrapError(downgrade);
+  refuseNewClusterWithRootPassword(options);
   const log = withRecentLines(output, () => systemClock.wallMs());
   // With --unsafe-no-fsync, syncs do nothing, and a power failure can lose acknowledged writes. Meant for
   // tests.
