@@ -899,8 +899,6 @@ describe("the table of flags", () => {
     const { fallback, type } = flagOf(name);
     if (fallback !== undefined) type.parse(fallback);
     const given = parseCommandLine([`--${name}=${fallback ?? "http://localhost:2379"}`], {});
-    // `rules/protections.test.ts` has the flags that must not be empty.
-    const isRefusedAsEmpty = given.kind === "refused" && given.reason.startsWith(`--${name} is empty`);
-    if (name !== "initial-cluster" && !isRefusedAsEmpty) expect(given.kind).toBe("server");
+    if (name !== "initial-cluster") expect(given.kind).toBe("server");
   });
 });

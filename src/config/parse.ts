@@ -4,7 +4,7 @@ import { buildOptions } from "./complete-options";
 import { openConfigFile } from "./config-file";
 import { type FlagName, isOwnFlag } from "./flags";
 import { refuseMissingFeatures } from "./missing-features";
-import { refuseEmptyProtections, refuseIgnoredProtections } from "./rules/protections";
+import { refuseIgnoredProtections } from "./rules/protections";
 import type { ServerOptions } from "./server-options";
 import { BadUsage, flagBehind, type IgnoredSetting, type Setting, type Settings } from "./settings";
 import { mergeFlagsOverVariables, type ReadVariables, readVariables } from "./variables";
@@ -94,7 +94,6 @@ function parseServer(argv: readonly string[], environment: Environment): ParsedC
   // Refuse flags that ask for an unsupported feature, even if a configuration file overrides them.
   refuseMissingFeatures(fromFlags);
   const { settings, configFile } = mergeSources(fromFlags, environment);
-  refuseEmptyProtections(settings);
   const warnings = [...settings.warnings];
   const options = {
     ...buildOptions(settings, warnings, environment),

@@ -81,7 +81,6 @@ describe("beside a configuration file", () => {
 
 test.each([
   ["encryption-key-file:", "encryption-key-file in F:1 has no value"],
-  ["encryption-key-file: ''", "encryption-key-file in F:1 is empty"],
   [`${tlsFile}client-cert-auth:`, "set it to true or false"],
   [
     `${tlsFile}trusted-ca-file: a\nclient-cert-allowed-hostname: *.example`,
@@ -96,13 +95,6 @@ test.each([
   expect(outcome("", {}, file)).toContain(text);
 });
 
-test.each([
-  "encryption-key-file",
-  "encryption-key-command",
-  "admin-token-file",
-  "apply-file",
-  "certs-dir",
-  "backup-recipient",
-])("an empty --%s is refused", (flag) => {
-  expect(outcome(`--${flag}=`)).toBe(`--${flag} is empty, so it protects nothing; set a value, or remove it`);
+test("empty flags mean unset, as the Compose project passes them", () => {
+  expect(outcome("--encryption-key-file= --encryption-kms-endpoint= --backup-recipient=")).toBe("starts");
 });

@@ -61,10 +61,3 @@ export function refuseIgnoredProtections(settings: Settings): void {
 export function mayBeEmpty(name: string): boolean {
   return !isOwnFlag(name) || name === "client-cert-allowed-cn" || name === "cluster-secret-file";
 }
-
-/** `--encryption-key-file=$KEY` is empty if the variable is not set. */
-export function refuseEmptyProtections(settings: Settings): void {
-  for (const [flag, { text, shownAs }] of settings.byFlag)
-    if (text === "" && !mayBeEmpty(flag) && lacksProtectionOf(flag, settings))
-      throw new BadUsage(`${shownAs} is empty, so it protects nothing; set a value, or remove it`);
-}
