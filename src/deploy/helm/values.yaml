@@ -94,7 +94,7 @@ backup:
   # How often the log is archived, or off.
   logInterval: 1m
   maxAge: auto
-  # age public keys for backup encryption. [none] disables encryption; an empty list keeps the current setting.
+  # age public keys for backup encryption, required with encryption at rest. [none] disables encryption; an empty list keeps the current setting.
   recipients: []
   # A ReadWriteMany claim, mounted at /backups.
   existingClaim: ""

@@ -88,7 +88,7 @@ export function runWithClientCertificates(kubernetes: Kubernetes): Promise<void>
 export function runWithExistingSecrets(kubernetes: Kubernetes): Promise<void> {
   const values = {
     tls: { existingSecret: "db-keelson-tls", peerExistingSecret: "db-keelson-tls" },
-    auth: { existingSecret: "db-keelson-users" },
+    auth: { existingSecret: "db-keelson-root" },
     clusterSecret: { existingSecret: "own" },
     backup: { to: ["/backups/db"], existingClaim: "backups", recipients: [generateIdentity().recipient] },
     encryption: { existingSecret: "master-key" },
@@ -112,7 +112,7 @@ export function runWithExistingSecrets(kubernetes: Kubernetes): Promise<void> {
       "db-keelson-tls": Object.fromEntries(
         ["tls.crt", "tls.key", "ca.crt"].map((name) => [name, readFileSync(join(pki, name), "utf8")]),
       ),
-      "db-keelson-users": { "root-password": random() },
+      "db-keelson-root": { "root-password": random() },
       "master-key": { "master-key": random() + random() },
       own: { "cluster-secret": random(), "admin-token": random() },
     };

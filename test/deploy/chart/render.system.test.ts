@@ -82,8 +82,8 @@ const existing = {
 
 test.each([
   ["cluster", { clusterSecret: {} }],
-  ["users", { auth: {} }],
-  ["users", { auth: { rootPassword: "a given password" } }],
+  ["root", { auth: {} }],
+  ["root", { auth: { rootPassword: "a given password" } }],
   ["users", { auth: { existingSecret: "root", users: [{ name: "web" }] } }],
   ["ca", { tls: { peerExistingSecret: "peer" } }],
   ["peer-ca", { tls: { existingSecret: "server" } }],
@@ -123,6 +123,14 @@ test.each([
 ])("with the backup values %j, the apply file has %j", async (values, backup) => {
   const objects = await render({ backup: { to: ["s3://a"], ...values } });
   expect(parse(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]!)).toMatchObject({ backup });
+});
+
+test.each([
+  [{ backup: { to: ["s3://a"], recipients: ["none"] } }],
+  [{ backup: { to: ["s3://a"], schedule: false } }],
+  [{ backup: { to: ["s3://a"] }, extraArgs: ["--backup-recipients-file=/keys"] }],
+])("encrypted volumes are accepted with %j", async (values) => {
+  expect(find(await render({ encryption: { existingSecret: "a" }, ...values }), "StatefulSet")).toBeDefined();
 });
 
 test("cert-manager never issues peer certificates from the clients' issuer", async () => {
@@ -265,6 +273,15 @@ test.each([
   [{ encryption: { kmsEndpoint: "unix:///run/kms.sock" } }, "is not on a volume"],
   [{ backup: { recipients: ["AGE-SECRET-KEY-1"] } }, "must list age public keys"],
   [{ backup: { to: ["/backups"] } }, "set backup.existingClaim"],
+  [{ encryption: { existingSecret: "a" }, backup: { to: ["s3://a"] } }, "set backup.recipients"],
+  [{ encryption: { kmsEndpoint: "unix:///@a" }, backup: { to: ["s3://a"] } }, "set backup.recipients"],
+  [{ backup: { schedule: "2h" } }, "set backup.to"],
+  [{ auth: { enabled: false, existingSecret: "a" } }, "set auth.enabled=true"],
+  [
+    { networkPolicy: { enabled: false, clientsFrom: [{ podSelector: {} }] } },
+    "set networkPolicy.enabled=true",
+  ],
+  [{ extraEnv: [{ name: "KEELSON_APPLY_FILE", value: "/own.yaml" }] }, "would protect nothing"],
 ])("%j is rejected", async (values, message) => {
   expect(await render(values).catch(String)).toContain(message);
 });

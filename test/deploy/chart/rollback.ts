@@ -42,11 +42,13 @@ export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): 
     writer = new Writer(() => release.client("root"));
     await moreWrites();
 
-    const secrets = () =>
-      ["cluster", "users", "ca", "tls", "peer-ca", "peer-tls"].map((one) => release.secret(one));
-    const before = secrets();
+    const secrets = (root: string, server: string) => [
+      release.secret(root)["root-password"],
+      ...["cluster", "ca", server, "peer-ca", "peer-tls"].map((one) => release.secret(one)),
+    ];
+    const before = secrets("users", "tls");
     await release.helm(["upgrade", "db", chartDir, "--wait"], { ...values, holdFeatureLevel: featureLevel });
-    expect(secrets()).toEqual(before);
+    expect(secrets("root", "server-tls")).toEqual(before);
     await eventually(async () => {
       const holds = (await status()).conditions!.filter(({ name }) => name === "feature-level");
       expect(holds.map(({ text }) => text)).toEqual(

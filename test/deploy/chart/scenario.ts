@@ -254,7 +254,9 @@ export class Scenario {
         .map(({ pod, exitCodes }) => [pod.metadata.uid, exitCodes.length]),
       secrets: Bun.hash(
         JSON.stringify(
-          ["cluster", "users", "ca", "tls", "peer-ca", "peer-tls"].map((suffix) => release.secret(suffix)),
+          ["cluster", "root", "users", "ca", "tls", "server-tls", "peer-ca", "peer-tls"].map((suffix) =>
+            release.secret(suffix),
+          ),
         ),
       ),
     });

@@ -52,6 +52,32 @@ async function secretsIn(namespace: string): Promise<Secrets> {
   return Object.fromEntries(items.map(({ metadata, data }) => [metadata.name, data!]));
 }
 
+/** The contents of the files that the members of the release "db" get from Secrets, by volume and path. */
+async function mountedFiles(namespace: string): Promise<Record<string, string | undefined>> {
+  const path = `/apis/apps/v1/namespaces/${namespace}/statefulsets/db-keelson`;
+  const { spec } = await api.request<{ spec: { template: Pod } }>("GET", path);
+  const secrets = await secretsIn(namespace);
+  const files = spec.template.spec.volumes!.flatMap(({ name, projected }) =>
+    (projected?.sources ?? []).flatMap(({ secret }) =>
+      secret!.items!.map((item) => [`${name}/${item.path}`, secrets[secret!.name]?.[item.key]] as const),
+    ),
+  );
+  return Object.fromEntries(files);
+}
+
+/** What the Secrets of a release of 0.8.0 must become. */
+function separated(before: Secrets, name: string): Secrets {
+  const { "root-password": password, ...users } = before[`${name}-users`]!;
+  const { names: _, ...tls } = before[`${name}-tls`]!;
+  return {
+    ...before,
+    [`${name}-users`]: users,
+    [`${name}-root`]: { "root-password": password!, "checksum-salt": expect.any(String) as string },
+    [`${name}-tls`]: { ...tls, "tls.key": "" },
+    [`${name}-server-tls`]: before[`${name}-tls`]!,
+  };
+}
+
 /** Runs the manual's command, and stores its output in place of kubectl. */
 async function createAsInManual(namespace: string, values: object): Promise<void> {
   const cwd = scratchDir("gitops");
@@ -77,7 +103,7 @@ test("an installation into a new namespace generates separate CAs, and certifica
   const secrets = await secretsIn("apps");
   const certificate = (suffix: string, key: string) =>
     new X509Certificate(Buffer.from(secrets[`db-keelson-${suffix}`]![key]!, "base64"));
-  const [server, peer] = [certificate("tls", "tls.crt"), certificate("peer-tls", "tls.crt")];
+  const [server, peer] = [certificate("server-tls", "tls.crt"), certificate("peer-tls", "tls.crt")];
   const peerCa = certificate("peer-tls", "ca.crt").publicKey;
   expect([peer.verify(peerCa), server.verify(peerCa)]).toEqual([true, false]);
   for (const one of [server, peer])
@@ -85,6 +111,17 @@ test("an installation into a new namespace generates separate CAs, and certifica
   expect(server.checkHost("db-keelson.apps.svc")).toBeDefined();
   const members = await api.request("GET", "/apis/apps/v1/namespaces/apps/statefulsets/db-keelson");
   expect(JSON.stringify(members)).not.toContain('-ca"');
+});
+
+test("the Secrets that applications mount have neither root's password nor a private key", async () => {
+  const install = ["install", "db", chartDir, "--create-namespace"];
+  const notes = await helmIn("mounted", install, withUsers("web"));
+  const secrets = await secretsIn("mounted");
+  expect(Object.keys(secrets["db-keelson-users"]!)).toEqual(["checksum-salt", "web-password"]);
+  expect(Object.values(secrets["db-keelson-tls"]!).map(atob).join()).not.toContain("PRIVATE KEY");
+  expect(secrets["db-keelson-tls"]!["ca.crt"]).toBe(secrets["db-keelson-ca"]!["tls.crt"]!);
+  expect(notes).toContain("get secret db-keelson-root -o jsonpath='{.data.root-password}'");
+  expect(Object.values(await mountedFiles("mounted"))).not.toContainAnyValues([undefined, ""]);
 });
 
 test("a given password is not a template, and its user's name may contain a colon", async () => {
@@ -98,14 +135,17 @@ test("a given password is not a template, and its user's name may contain a colo
 
 test("a release of 0.8.0 keeps its Secrets through previews, upgrades and a reinstallation", async () => {
   await helmIn("upgraded", ["install", "db", releasedChart, "--create-namespace"], withUsers("web"));
-  const before = await secretsIn("upgraded");
-  expect(Object.keys(before)).toHaveLength(6);
+  const released = await secretsIn("upgraded");
+  expect(Object.keys(released)).toHaveLength(6);
   await expect(helm(["template", "db", chartDir, "--namespace=upgraded"], withUsers("web"))).rejects.toThrow(
     "without access to the cluster",
   );
   const upgrade = ["upgrade", "db", chartDir, "--reuse-values"];
   const preview = await helmIn("upgraded", [...upgrade, "--dry-run=server"]);
-  expect(preview).toContain(before["db-keelson-cluster"]!["cluster-secret"]!);
+  expect(preview).toContain(released["db-keelson-cluster"]!["cluster-secret"]!);
+  await helmIn("upgraded", upgrade);
+  const before = await secretsIn("upgraded");
+  expect(before).toEqual(separated(released, "db-keelson"));
   for (const args of [
     upgrade,
     [...upgrade, "--set=createSecrets=false"],
@@ -121,6 +161,31 @@ test("a release of 0.8.0 keeps its Secrets through previews, upgrades and a rein
   expect(after).toMatchObject(before);
   expect(after["db-keelson-users"]).toContainKey("batch-password");
 });
+
+// Helm 3 has no server-side apply.
+test.each([true, false])(
+  "members get the same files after an upgrade from 0.8.0 and its rollback (server-side: %p)",
+  async (isServerSide) => {
+    const namespace = `rollback-${isServerSide}`;
+    const run = (...args: string[]) => helmIn(namespace, [...args, `--server-side=${isServerSide}`]);
+    const expectMoved = async (files: object) => {
+      await run("upgrade", "db", chartDir, "--reset-values");
+      expect(await mountedFiles(namespace)).toEqual({ ...files });
+      const secrets = await secretsIn(namespace);
+      expect(secrets["db-keelson-users"] ?? {}).not.toContainKey("root-password");
+      expect(secrets["db-keelson-tls"]!["tls.key"]).toBe("");
+    };
+    await run("install", "db", releasedChart, "--create-namespace");
+    const files = await mountedFiles(namespace);
+    await expectMoved(files);
+    await run("rollback", "db", "--no-hooks");
+    expect(await mountedFiles(namespace)).toEqual(files);
+
+    // The Secret of root is still there, and is now outdated.
+    await run("upgrade", "db", releasedChart, "--set=auth.rootPassword=changed");
+    await expectMoved({ ...files, "secrets/root-password": btoa("changed") });
+  },
+);
 
 test("the manual's command for Argo CD creates all that the pods mount, and keeps it when a user is added", async () => {
   await api.request("POST", "/api/v1/namespaces", { metadata: { name: "gitops" } });
@@ -149,5 +214,5 @@ test("that command keeps the Secrets that a render of 0.8.0 has created", async 
   const before = await secretsIn("synced");
   expect(Object.keys(before)).toHaveLength(6);
   await createAsInManual("synced", withUsers("web"));
-  expect(await secretsIn("synced")).toEqual(before);
+  expect(await secretsIn("synced")).toEqual(separated(before, "keelson"));
 });

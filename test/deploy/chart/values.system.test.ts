@@ -122,6 +122,15 @@ const allChanges = [...changes(schema, [], fixed, merged(defaults, fixed))].filt
   ([name]) => name !== "createSecrets",
 );
 
+/** Earlier releases accepted these changes, although the protection that they ask for had no effect. */
+const protective = new Set([
+  "auth.enabled",
+  "backup.schedule",
+  "backup.keep",
+  "backup.logInterval",
+  "backup.maxAge",
+]);
+
 test.each(allChanges)("%s is used, rejected or named in a warning", async (name, base, change) => {
   const others = merged(base, prerequisites[name] ?? {});
   const outcome = await manifests(merged(others, change)).catch(String);
@@ -130,7 +139,7 @@ test.each(allChanges)("%s is used, rejected or named in a warning", async (name,
   // A rejection counts only if it is one of the chart's own explanations.
   if (outcome.startsWith("Error")) {
     expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
-    for (const chart of releasedCharts)
+    for (const chart of protective.has(name) ? [] : releasedCharts)
       await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
   }
 });
@@ -147,7 +156,7 @@ test.each([
   ],
   [{ service: { httpPort: 80 } }, "service.httpPort"],
   [{ serviceAccount: { create: false, annotations: { a: "b" } } }, "serviceAccount.annotations"],
-  [{ backup: { schedule: "2h" } }, "backup.schedule"],
+  [{ backup: { schedule: "off" } }, "backup.schedule"],
   [{ podLabels: { "app.kubernetes.io/name": "ignored" } }, "use another label"],
   [{ logLevel: "warn", ...variable("ETCD_LOG_LEVEL", "debug") }, "the chart passes --log-level"],
   [{ tls: { clientCertAuth: true }, ...variable("ETCD_CLIENT_CERT_AUTH", "true") }, "ETCD_CLIENT_CERT_AUTH"],

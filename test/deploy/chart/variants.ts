@@ -22,7 +22,7 @@ export const variants = {
   },
   certManager: {
     tls: { clientCertAuth: true, extraDnsNames: ["db.example"], certManager: { enabled: true } },
-    backup: { to: ["/backups/db"], existingClaim: "backups" },
+    backup: { to: ["/backups/db"], existingClaim: "backups", recipients: ["none"] },
     encryption: { kmsEndpoint: "unix:///@kms", oldKmsEndpoint: "unix:///@old" },
     extraContainers: [
       {

@@ -11,6 +11,11 @@
 {{ regexReplaceAll "[^-._A-Za-z0-9]" . "_" }}-password
 {{- end }}
 
+{{/* Takes a user name. Applications mount the Secret of the users, so root has its own. */}}
+{{- define "keelson.passwordSuffix" -}}
+{{ eq . "root" | ternary "-root" "-users" }}
+{{- end }}
+
 {{/* Takes (list $ SUFFIX). The base64 data of a Secret of this release, as it is in the cluster now. */}}
 {{- define "keelson.liveSecret" -}}
 {{- $ := first . -}}
@@ -52,27 +57,43 @@ is empty or the namespace does not exist yet, and Helm itself needs the permissi
 {{ .Values.clusterSecret.existingSecret | default (printf "%s-cluster" (include "keelson.fullname" .)) }}
 {{- end }}
 
+{{/* The Secret from which clients get ca.crt. */}}
 {{- define "keelson.tlsSecretName" -}}
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "keelson.fullname" .)) }}
+{{- end }}
+
+{{/* The Secret with the server's key. cert-manager cannot write ca.crt to a Secret of its own. */}}
+{{- define "keelson.serverTlsSecretName" -}}
+{{- if or .Values.tls.existingSecret .Values.tls.certManager.enabled -}}
+{{ include "keelson.tlsSecretName" . }}
+{{- else -}}
+{{ include "keelson.fullname" . }}-server-tls
+{{- end -}}
 {{- end }}
 
 {{- define "keelson.peerTlsSecretName" -}}
 {{ .Values.tls.peerExistingSecret | default (printf "%s-peer-tls" (include "keelson.fullname" .)) }}
 {{- end }}
 
-{{/* The base64 data of the Secret with the passwords. It is cached, because the StatefulSet needs its checksum. */}}
+{{/*
+The base64 data of the Secrets with the passwords, by suffix. It is cached, because the StatefulSet needs its checksum.
+Up to release 0.8.0, root's password is with those of the users. If it is there, it is the current one, also after a rollback.
+*/}}
 {{- define "keelson.passwords" -}}
 {{- if not (hasKey .Values "_passwords") -}}
-  {{- $data := dict -}}
+  {{- $secrets := dict -}}
+  {{- $shared := include "keelson.liveSecret" (list $ "-users") | fromYaml -}}
   {{- range include "keelson.users" . | fromYamlArray -}}
     {{- if and (include "keelson.createsSecrets" $) (not (or .existingSecret .noPassword)) -}}
       {{- $key := include "keelson.passwordKey" .name -}}
-      {{- $_ := set $data $key (or (.password | default "" | b64enc) (include "keelson.keptValue" (list $ "-users" $key 32))) -}}
+      {{- $suffix := include "keelson.passwordSuffix" .name -}}
+      {{- $password := or (.password | default "" | b64enc) (get $shared $key) (include "keelson.keptValue" (list $ $suffix $key 32)) -}}
       {{- /* Anyone who can read pods sees the checksum, and could test guesses against it without a salt. */ -}}
-      {{- $_ := set $data "checksum-salt" (include "keelson.keptValue" (list $ "-users" "checksum-salt" 32)) -}}
+      {{- $salt := include "keelson.keptValue" (list $ $suffix "checksum-salt" 32) -}}
+      {{- $_ := merge $secrets (dict $suffix (dict $key $password "checksum-salt" $salt)) -}}
     {{- end -}}
   {{- end -}}
-  {{- $_ := set .Values "_passwords" $data -}}
+  {{- $_ := set .Values "_passwords" $secrets -}}
 {{- end -}}
 {{ toYaml .Values._passwords }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{/* Values that have no effect. Earlier releases accepted them, so they must not fail an upgrade. */}}
+{{/* Values that have no effect. Earlier releases accepted them, so they fail an upgrade only if they should protect something: see checks.yaml. */}}
 {{- define "keelson.warnings" -}}
 {{- $v := .Values }}
 {{- if not (dig "enabled" true (pick $v "enabled")) }}
@@ -16,9 +16,9 @@ WARNING: service.httpPort has no effect without tls.clientCertAuth=true; the con
 {{- if and $v.serviceAccount.annotations (not $v.serviceAccount.create) }}
 WARNING: serviceAccount.annotations has no effect without serviceAccount.create=true; annotate the existing account instead.
 {{- end }}
-{{- range $name, $default := dict "schedule" "1h" "keep" "last=3,hourly=24,daily=7,weekly=4" "logInterval" "1m" "maxAge" "auto" }}
-{{- if and (not $v.backup.to) (ne (get $v.backup $name | default $default) $default) }}
-WARNING: backup.{{ $name }} has no effect without a destination in backup.to.
+{{- range list "schedule" "logInterval" }}
+{{- if and (not $v.backup.to) (has (get $v.backup . | toString) (list "off" "false")) }}
+WARNING: backup.{{ . }} has no effect without a destination in backup.to.
 {{- end }}
 {{- end }}
 {{- range $name, $_ := include "keelson.memberLabels" . | fromYaml }}

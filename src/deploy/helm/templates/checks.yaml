@@ -13,7 +13,24 @@
 {{- if and (not $v.auth.enabled) $v.auth.issuers }}
 {{- fail "auth.issuers requires auth.enabled=true" }}
 {{- end }}
-{{- /* Other overridden variables are only warnings. Ignoring these would leave a port less protected than requested. */}}
+{{- if and (not $v.auth.enabled) (or $v.auth.rootPassword $v.auth.existingSecret) }}
+{{- fail "auth.rootPassword and auth.existingSecret protect nothing while auth.enabled is false; remove them, or set auth.enabled=true" }}
+{{- end }}
+{{- if and (not $v.networkPolicy.enabled) (or $v.networkPolicy.clientsFrom $v.networkPolicy.metricsFrom) }}
+{{- fail "networkPolicy.clientsFrom and networkPolicy.metricsFrom restrict nothing while networkPolicy.enabled is false; remove them, or set networkPolicy.enabled=true" }}
+{{- end }}
+{{- range $name, $default := dict "schedule" "1h" "keep" "last=3,hourly=24,daily=7,weekly=4" "logInterval" "1m" "maxAge" "auto" }}
+{{- if and (not $v.backup.to) (not (has (get $v.backup $name | default $default) (list $default "off"))) }}
+{{- fail (printf "backup.%s is set, but no backups are taken without a destination; set backup.to, or remove backup.%s" $name $name) }}
+{{- end }}
+{{- end }}
+{{- $isEncrypted := or $v.encryption.existingSecret $v.encryption.kmsEndpoint }}
+{{- $isScheduled := and $v.backup.to (not (has (toString $v.backup.schedule) (list "off" "false"))) }}
+{{- $hasRecipients := or $v.backup.recipients (regexMatch "(?i)backup.recipient" (toJson (list $v.extraArgs $v.extraEnv))) }}
+{{- if and $isEncrypted $isScheduled (not $hasRecipients) }}
+{{- fail "the volumes are encrypted, but the backups would not be; set backup.recipients to a public key from `keelson keygen --age FILE`, or to [none] for unencrypted backups" }}
+{{- end }}
+{{- /* Other overridden variables are only warnings. Ignoring these would leave a port or the data less protected than requested. */}}
 {{- $flags := include "keelson.flags" . | fromYamlArray }}
 {{- range $v.extraEnv }}
 {{- $flag := include "keelson.overridingFlag" (list $ .name) }}
@@ -21,6 +38,9 @@
 {{- $asksNothing := and (not .valueFrom) (regexMatch `^(?i:|0|f|false|http://0\.0\.0\.0:\d+)$` (toString (.value | default ""))) }}
 {{- if and (regexMatch "^--listen-|-cert-auth$" $flag) (not $isMet) (not $asksNothing) }}
 {{- fail (printf "extraEnv: %s would not protect the port, because the chart passes %s; remove it, and use the chart's value or extraArgs" .name $flag) }}
+{{- end }}
+{{- if and (regexMatch "^--(apply-file|admin-token-file|cluster-secret-file|backup-recipient|prevent-empty-start|encryption-.*|standby-cacert)$" $flag) (not $isMet) (not $asksNothing) }}
+{{- fail (printf "extraEnv: %s would protect nothing, because the chart passes %s; remove it, and use the chart's value or extraArgs" .name $flag) }}
 {{- end }}
 {{- end }}
 {{- $roles := list "root" }}

@@ -10,8 +10,17 @@
 {{- include "keelson.keptSecret" (list . "-cluster" "Opaque" $data) }}
 {{- end }}
 
-{{- with include "keelson.passwords" . | fromYaml }}
-{{- include "keelson.keptSecret" (list $ "-users" "Opaque" .) }}
+{{- $passwords := include "keelson.passwords" . | fromYaml }}
+{{- $users := get $passwords "-users" | default dict }}
+{{- $hasRoot := false }}
+{{- with get $passwords "-root" }}
+{{- include "keelson.keptSecret" (list $ "-root" "Opaque" .) }}
+{{- $hasRoot = get (include "keelson.liveSecret" (list $ "-users") | fromYaml) "root-password" }}
+{{- end }}
+{{- /* An upgrade removes the entry that is omitted. Without an earlier revision, as with `kubectl apply`, only null does. */}}
+{{- if and $hasRoot (eq .Release.Revision 1) }}{{ $_ := set $users "root-password" nil }}{{ end }}
+{{- if or $users $hasRoot }}
+{{- include "keelson.keptSecret" (list $ "-users" "Opaque" $users) }}
 {{- end }}
 
 {{- /* The same CAs and certificates as cert-manager issues in certificates.yaml. */}}
@@ -21,7 +30,7 @@
 {{- range $use, $names := include "keelson.certificateNames" . | fromYaml }}
 {{- $isPeer := eq $use "peer" }}
 {{- $caSuffix := $isPeer | ternary "-peer-ca" "-ca" }}
-{{- $suffix := $isPeer | ternary "-peer-tls" "-tls" }}
+{{- $suffix := $isPeer | ternary "-peer-tls" "-server-tls" }}
 {{- if and $tls.enabled (not $tls.certManager.enabled) (not ($isPeer | ternary $tls.peerExistingSecret $tls.existingSecret)) }}
 {{- $caData := include "keelson.liveSecret" (list $ $caSuffix) | fromYaml }}
 {{- if not $caData }}
@@ -31,6 +40,9 @@
 {{- end }}
 {{- $caCert := get $caData "tls.crt" }}
 {{- $data := include "keelson.liveSecret" (list $ $suffix) | fromYaml }}
+{{- /* Up to release 0.8.0, the server's key is in the Secret for clients. */}}
+{{- $shared := include "keelson.liveSecret" (list $ "-tls") | fromYaml }}
+{{- if and (not $isPeer) (get $shared "tls.key") }}{{ $data = $shared }}{{ end }}
 {{- $namesText := toJson $names | b64enc }}
 {{- if or (ne (get $data "names") $namesText) (ne (get $data "ca.crt") $caCert) }}
 {{- $ca := buildCustomCert $caCert (get $caData "tls.key") }}
@@ -39,6 +51,12 @@
 {{- end }}
 {{- include "keelson.keptSecret" (list $ $caSuffix "kubernetes.io/tls" $caData) }}
 {{- include "keelson.keptSecret" (list $ $suffix "kubernetes.io/tls" $data) }}
+{{- if not $isPeer }}
+{{- /* The type of an existing Secret cannot change, and this one requires both tls entries. */}}
+{{- $public := dict "ca.crt" $caCert "tls.crt" (get $data "tls.crt") "tls.key" "" }}
+{{- if and (get $shared "names") (eq $.Release.Revision 1) }}{{ $_ := set $public "names" nil }}{{ end }}
+{{- include "keelson.keptSecret" (list $ "-tls" "kubernetes.io/tls" $public) }}
+{{- end }}
 {{- end }}
 {{- end }}
 

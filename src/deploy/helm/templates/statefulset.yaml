@@ -185,7 +185,7 @@ spec:
               {{- if not .noPassword }}
               {{- $path := include "keelson.passwordKey" .name }}
               - secret:
-                  name: {{ .existingSecret | default (print $name "-users") | quote }}
+                  name: {{ .existingSecret | default (print $name (include "keelson.passwordSuffix" .name)) | quote }}
                   items:
                     - key: {{ empty .existingSecret | ternary $path (.existingSecretKey | default "password") | quote }}
                       path: {{ quote $path }}
@@ -205,7 +205,7 @@ spec:
           projected:
             defaultMode: {{ include "keelson.secretMode" . }}
             sources:
-              {{- range $folder, $secret := dict "" (include "keelson.tlsSecretName" .) "peer/" (include "keelson.peerTlsSecretName" .) }}
+              {{- range $folder, $secret := dict "" (include "keelson.serverTlsSecretName" .) "peer/" (include "keelson.peerTlsSecretName" .) }}
               - secret:
                   name: {{ quote $secret }}
                   items:
