@@ -7,6 +7,7 @@ import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import { assert } from "../base/assert";
 import { type ClusterId, hexId } from "../base/ids";
+import type { MasterKeySources } from "../base/crypto/master-key-source";
 import { foundCluster, type Founding, type InitialMember } from "../member/membership/bootstrap";
 import { hasMember, lostHistoryFileName, scratchName } from "../member/data-directory";
 import { type JoinPlan, readJoinPlan, removeJoinPlan } from "../member/membership/join-plan";
@@ -23,6 +24,7 @@ import {
 import { addressesOf } from "./discovery";
 import { joinCluster, type JoinIo, listMembers } from "./join";
 import { lostHistoryError } from "./lost-history";
+import { lacksMasterKey, missingKeyProblem, requiresMasterKey, votersAmong } from "./missing-key";
 import { refuseOtherData, takeOverEtcd } from "./other-data";
 import { withContext } from "../base/attempt";
 import { probeSpace } from "../storage/disk-full";
@@ -37,6 +39,7 @@ export interface BootstrapOptions extends TakeOverOptions {
   readonly joinEndpoints: readonly { readonly url: string }[];
   readonly listenClientEndpoints: readonly { readonly url: string }[];
   readonly joinAsLearner: boolean;
+  readonly encryption?: MasterKeySources;
   /** The error message if the bootstrap flags are invalid. A member that already has data ignores this error. */
   readonly bootstrapProblem?: string | undefined;
   /**
@@ -147,7 +150,10 @@ async function awaitFounding(options: BootstrapOptions, io: BootstrapIo): Promis
     if ((await awaitFounders(options, io)) === "founded") return;
     const obstacle = await io.checkEmptyStart?.();
     if (obstacle === undefined) return;
-    if (obstacle.cause === "has-backups" && options.initialCluster.length === 1)
+    if (
+      obstacle.reason === "configuration" ||
+      (obstacle.cause === "has-backups" && options.initialCluster.length === 1)
+    )
       throw new BootstrapError(obstacle.message);
     io.waiting(obstacle.message, {});
   }
@@ -164,7 +170,16 @@ async function addSelf(options: BootstrapOptions, io: BootstrapIo): Promise<Join
   for (const directory of new Set([dataDirectory, walDirectory ?? dataDirectory])) {
     requireSpace(directory, io.disk);
   }
-  return joinCluster({ clusterUrls, name, peerUrls, promote: !options.joinAsLearner }, io);
+  return joinCluster(
+    {
+      clusterUrls,
+      name,
+      peerUrls,
+      promote: !options.joinAsLearner,
+      lacksMasterKey: lacksMasterKey(options.encryption),
+    },
+    io,
+  );
 }
 
 /**
@@ -281,6 +296,8 @@ async function joinAsAdded(options: BootstrapOptions, io: BootstrapIo): Promise<
   }
   const answers = await io.askPeers(others, existingTimeoutMs);
   requireOneCluster(answers, others);
+  if (lacksMasterKey(options.encryption) && requiresMasterKey(votersAmong(answers)))
+    throw new Error(`cannot join the cluster: ${missingKeyProblem}`);
   const isSame = await comparisonOf(
     [...options.initialCluster, ...answers.flatMap(({ members }) => members)],
     io,

@@ -8,6 +8,7 @@ import { type ClusterId, hexId, type MemberId } from "../base/ids";
 import type { RequestOf, ResponseOf } from "../client/grpc-client";
 import type { JoinPlan } from "../member/membership/join-plan";
 import type { Member } from "../proto/gen/etcd/rpc_pb";
+import { missingKeyProblem, requiresMasterKey, votersAmong } from "./missing-key";
 import type { PeerAnswer } from "./peer-pages";
 
 export interface JoinWish {
@@ -18,6 +19,7 @@ export interface JoinWish {
   readonly peerUrls: readonly string[];
   /** Whether the member becomes a voter once it has caught up. */
   readonly promote: boolean;
+  readonly lacksMasterKey?: boolean;
 }
 
 export type JoinMethod = "memberList" | "memberAdd" | "memberRemove";
@@ -84,7 +86,7 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
     const url = wish.clusterUrls[attempt % wish.clusterUrls.length]!;
     try {
       const view = await listMembers(url, io, callTimeoutMs);
-      if (!isOurs) await refuseEtcd(view, url, io);
+      if (!isOurs) await checkPeers(view, wish, url, io);
       isOurs = true;
       const own = view.members.find(({ peerURLs }) => peerURLs.some((peer) => wish.peerUrls.includes(peer)));
       if (own === undefined) {
@@ -118,13 +120,23 @@ export async function joinCluster(wish: JoinWish, io: JoinIo): Promise<JoinPlan>
   }
 }
 
-/** Throws if the cluster runs etcd. MemberAdd would succeed there, but etcd cannot replicate to a Keelson member. */
-async function refuseEtcd({ clusterId, members }: View, url: string, io: JoinIo): Promise<void> {
+/**
+ * Throws if the cluster requires a master key, or runs etcd. MemberAdd would succeed there, but etcd cannot replicate to a
+ * Keelson member.
+ */
+async function checkPeers(
+  { clusterId, members }: View,
+  wish: JoinWish,
+  url: string,
+  io: JoinIo,
+): Promise<void> {
   const peerUrls = members.flatMap(({ peerURLs }) => peerURLs);
   const answers = await io.askPeers(peerUrls, peersTimeoutMs);
   // A URL with localhost may reach an unrelated member on this machine, so the cluster id is compared too.
   const own = answers.filter((answer) => answer.clusterId === clusterId);
   if (own.some(({ isEtcd }) => isEtcd)) throw new Error(cannotMix(url));
+  if (wish.lacksMasterKey === true && requiresMasterKey(votersAmong(own)))
+    throw new Error(`cannot join the cluster at ${url}: ${missingKeyProblem}`);
   if (own.length === 0 && peerUrls.some((peerUrl) => peerUrl.startsWith("https:"))) {
     // No peer answered over TLS, probably because of wrong certificates. Do not join yet: without a peer connection,
     // this member can neither receive the log nor rule out that the cluster runs etcd.

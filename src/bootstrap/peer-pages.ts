@@ -27,6 +27,8 @@ export interface PeerAnswer {
   readonly logEnd?: LogEnd;
   /** True if an election has shown that its log is an old copy, so that its vote does not count (R18). */
   readonly isOutdated?: true;
+  /** Absent up to release 0.8.0. */
+  readonly hasMasterKey?: true;
   /** The hexadecimal id of the answering member. Up to release 0.5.0, it is known only with `needsId`. */
   readonly from?: string | undefined;
 }
@@ -79,9 +81,10 @@ async function askAddress(
   const end = /^(\d+)-(\d+)$/.exec(answer.headers.get("keelson-log-end") ?? "");
   const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
   const outdated = answer.headers.has("keelson-outdated") && { isOutdated: true as const };
+  const key = answer.headers.has("keelson-has-master-key") && { hasMasterKey: true as const };
   let from = answer.headers.get("keelson-member") ?? undefined;
   if (needsId) from ??= await idInRefusal(url, init, tls);
-  return { from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log, ...outdated };
+  return { from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log, ...outdated, ...key };
 }
 
 /** An older member states its id only in a handshake. It refuses this empty one, and logs a warning. */

@@ -123,6 +123,7 @@ function peerPages(member: Member): PeerPages {
     memberId: member.id,
     logEnd: () => `${member.raft.briefStatus().lastTerm}-${member.raft.briefStatus().lastIndex}`,
     isOutdated: () => member.raft.briefStatus().outdated.includes(member.id),
+    hasMasterKey: member.storage.encryption.hasMasterKey,
     versions: () => versionsOf(member),
     clientUrls: () => member.state.cluster.members().find(({ ID }) => ID === member.id)?.clientURLs ?? [],
     // Each initial member is added by its own log entry in `foundingTerm`. So the list may be incomplete

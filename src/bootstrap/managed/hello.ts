@@ -82,6 +82,7 @@ export function clusterReportOf(member: Member, forkId: string, about: string | 
     logEnd: { index, term },
     ...(outdated.includes(member.id) && { isOutdated: true }),
     ...(member.managed.isElecting && { isElecting: true }),
+    ...(member.storage.encryption.hasMasterKey && { hasMasterKey: true }),
     forkId,
     isRemoved: about !== undefined && member.state.cluster.isRemoved(idOf(about)),
   };

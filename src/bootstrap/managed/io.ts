@@ -25,6 +25,7 @@ export interface NodeOptions {
   readonly isOutsideKubernetes?: boolean | undefined;
   /** True if `--force-new-cluster-on` names any member. */
   readonly isRecovering?: boolean | undefined;
+  readonly lacksMasterKey?: boolean | undefined;
   readonly logSegmentBytes?: number | undefined;
 }
 

@@ -5,6 +5,7 @@
 import { assert } from "../../base/assert";
 import type { Waiting } from "../../member/managed/protocol";
 import type { Fork } from "../../state/managed-record";
+import { missingKeyProblem, requiresMasterKey } from "../missing-key";
 import { containsLog } from "./forcing";
 import { notListed } from "./forming-rules";
 import type { NodeOptions } from "./io";
@@ -68,7 +69,22 @@ function clusterForNewcomer(facts: JoiningFacts, running: readonly RunningPeer[]
   if (split !== undefined) return split;
   if (members.length < candidates.length)
     return otherCluster(`--peers resolves to different clusters: ${clustersOf(candidates)}; fix --peers`);
-  return isMeantToJoin(facts, members) ? members : notListed(facts.options);
+  if (!isMeantToJoin(facts, members)) return notListed(facts.options);
+  return keyObstacle(facts, members) ?? members;
+}
+
+function keyObstacle(
+  { options, survey }: JoiningFacts,
+  members: readonly RunningPeer[],
+): Waiting | undefined {
+  if (options.lacksMasterKey !== true) return undefined;
+  // A peer whose URL is not registered may be a learner. It decides only if no known voter responds.
+  const voters = members.filter(({ url, voterUrls }) =>
+    survey.answers.get(url)!.peerUrls.some((one) => voterUrls.includes(one)),
+  );
+  return requiresMasterKey(voters.length > 0 ? voters : members)
+    ? { reason: "configuration", message: missingKeyProblem }
+    : undefined;
 }
 
 /** Detects a split brain: peers with the same cluster id but different histories. Only an operator can resolve it. */

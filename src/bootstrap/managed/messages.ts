@@ -94,6 +94,8 @@ export const HelloShape = Type.Object({
       isOutdated: Type.Optional(Type.Boolean()),
       /** True while it has no leader, and may not know yet whether it is outdated. */
       isElecting: Type.Optional(Type.Boolean()),
+      /** Absent up to release 0.8.0. */
+      hasMasterKey: Type.Optional(Type.Boolean()),
       /** The id of the latest forced recovery that its data descends from, or "". */
       forkId: Type.String({ default: "" }),
       /** This concerns the `memberId` of the request. */

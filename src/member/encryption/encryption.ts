@@ -89,6 +89,10 @@ export class Encryption {
     return this.parts.keyRing.keys;
   }
 
+  get hasMasterKey(): boolean {
+    return this.parts.keyRing.hasMasterKey;
+  }
+
   /** Must be called at the start, and then every second. */
   check(): void {
     const { keyRing: ring, options, ports, state, report } = this.parts;

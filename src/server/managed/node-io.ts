@@ -6,6 +6,7 @@ import { systemClock, systemRng } from "../../base/system";
 import { firstRevisions, refound } from "../../bootstrap/first-state";
 import type { NodeIo, NodeOptions } from "../../bootstrap/managed/io";
 import { isPartialList, PeerDiscovery } from "../../bootstrap/managed/peer-discovery";
+import { lacksMasterKey } from "../../bootstrap/missing-key";
 import type { DialOptions } from "../../transport/peer/dial";
 import { sendManagedRequest } from "../../transport/peer/managed-requests";
 import type { SecretGate } from "../../transport/peer/secret-gate";
@@ -40,6 +41,7 @@ export function nodeOptionsOf(
     get peerUrls() {
       return discovery.advertised.initialAdvertisePeerUrls;
     },
+    lacksMasterKey: lacksMasterKey(options.encryption),
     isRenamed: managed.machineName !== name,
     hostName: hostname(),
     size: managed.clusterSize,

@@ -30,6 +30,8 @@ export interface PeerPages {
   logEnd?(): string;
   /** Whether an election has shown that the log is an old copy. */
   isOutdated?(): boolean;
+  /** Whether the member is configured to encrypt its data. */
+  readonly hasMasterKey?: boolean;
   versions(): { readonly etcdserver: string; readonly etcdcluster: string; readonly storage: string };
   /** The client URLs to suggest to a client that connects to the peer port by mistake. */
   clientUrls(): readonly string[];

@@ -42,6 +42,7 @@ export class PeerPageServer {
       ["keelson-member", hexId(pages.memberId ?? noMember)],
       ["keelson-log-end", pages.logEnd?.() ?? ""],
       ...(pages.isOutdated?.() === true ? [["keelson-outdated", "true"] as const] : []),
+      ...(pages.hasMasterKey === true ? [["keelson-has-master-key", "true"] as const] : []),
     ]);
   }
 
