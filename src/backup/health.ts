@@ -42,6 +42,8 @@ export interface ScheduleReport {
   readonly unguarded?: boolean;
   readonly encrypted?: boolean;
   readonly unencryptedBackups?: number;
+  /** Set if an operator has asked for unencrypted backups. */
+  readonly unencryptedByChoice?: boolean;
   readonly checkUnfinished?: boolean;
 }
 

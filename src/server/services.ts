@@ -17,6 +17,7 @@ import { LockService } from "../service/locks/lock";
 import { MaintenanceService } from "../service/rpc/maintenance";
 import { MigrationService } from "../service/rpc/migration";
 import { QuotaService } from "../service/quotas/quotas";
+import { needsChoice } from "../service/backups/encryption-choice";
 import { SetupService } from "../service/setup/setup-service";
 import { WatchService } from "../service/watch/watch";
 import { HealthService } from "../service/rpc/grpc-health";
@@ -81,7 +82,13 @@ export function createServices(
     maintenance: new MaintenanceService(member),
     lock: new LockService(programs, watching),
     quotas: new QuotaService(member, audit),
-    setup: new SetupService({ member, audit, bcryptCost: options.bcryptCost, requiresAuth }),
+    setup: new SetupService({
+      member,
+      audit,
+      bcryptCost: options.bcryptCost,
+      requiresAuth,
+      needsEncryptionChoice: needsChoice(options),
+    }),
   };
   const methods = bindMethods({
     ...services,

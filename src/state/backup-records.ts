@@ -38,6 +38,8 @@ const StoredScheduleShape = Type.Object({
    * ignore them.
    */
   recipients: optional(Type.Array(Type.String())),
+  /** Set once a request has asked for no recipients. Up to release 0.8.0, the console stores an empty list unasked. */
+  allowsUnencrypted: optional(Type.Boolean()),
   /** How often `recipients` has changed. Comparing the keys would miss a change that was undone. */
   recipientChanges: optional(Type.Number()),
   /** When `recipients` was last set, at the latest. Absent before release 0.6.0. */
@@ -221,6 +223,19 @@ export function storedRecipients(records: Records): readonly string[] {
   return storedSchedule(records)?.recipients ?? [];
 }
 
+/** Whether an operator has decided how backups are encrypted: to some recipients, or explicitly not at all. */
+export function hasEncryptionChoice(stored: StoredSchedule | undefined): boolean {
+  if (stored === undefined) return false;
+  const { recipients = [], recipientChanges = 0, recipientFlags, otherRecipientFlags = [] } = stored;
+  return (
+    recipients.length > 0 ||
+    recipientChanges > 0 ||
+    stored.allowsUnencrypted === true ||
+    [recipientFlags, ...otherRecipientFlags].includes("") ||
+    stored.fileRecipients?.[0] === recipientsChecksum()
+  );
+}
+
 export function storedRecipientChanges(records: Records): number {
   return storedSchedule(records)?.recipientChanges ?? 0;
 }
@@ -232,7 +247,8 @@ export function changedSchedule(
   nowMs: number,
 ): StoredSchedule {
   const recipientsAtMs = change.recipients ? nowMs : (before?.recipientsAtMs ?? before?.setAtMs);
-  const after = { ...before, ...change, setAtMs: nowMs, recipientsAtMs };
+  const choice = change.recipients?.length === 0 && { allowsUnencrypted: true };
+  const after = { ...before, ...change, ...choice, setAtMs: nowMs, recipientsAtMs };
   if ((after.recipients ?? []).join() === (before?.recipients ?? []).join()) return after;
   return {
     ...after,

@@ -88,7 +88,7 @@ const setCommand = command({
       ...recipientFlags["recipients-file"],
       help: "encrypt backups to the public keys in this file",
     },
-    "no-encryption": flag(boolean, "stop encrypting backups", {
+    "no-encryption": flag(boolean, "store unencrypted backups, even if the data directory is encrypted", {
       conflicts: ["recipient", "recipients-file"],
       group: "Encryption",
     }),

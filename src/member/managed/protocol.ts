@@ -13,7 +13,7 @@ export const waitReasons = [
   "busy",
   /** A learner is downloading the data. */
   "catching-up",
-  /** `--wal-dir` or `--force-new-cluster-on` does not match the data directory. */
+  /** `--wal-dir` or `--force-new-cluster-on` does not match the data directory, or encryption requires a flag. */
   "configuration",
   /** `--peers` cannot be resolved, does not include this member, or lists no current member. */
   "discovery",

@@ -238,6 +238,7 @@ const OverviewShape = named("Overview", {
       unguarded: field.optionalBoolean("True if this member would start empty after a total loss."),
       logArchiveOff: field.optionalBoolean("True if the log is not archived."),
       encrypted: field.optionalBoolean("True if new backups are encrypted; otherwise omitted."),
+      unencryptedByChoice: field.optionalBoolean("True if an operator has asked for unencrypted backups."),
       unencryptedBackups: field.optionalInteger(
         "Number of older, unencrypted backups. Present only if encrypted is true.",
       ),

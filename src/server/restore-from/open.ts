@@ -4,6 +4,7 @@ import type { ServerOptions } from "../../config/server-options";
 import { systemClock } from "../../base/system";
 import { removeUnfinished } from "../../bootstrap/first-state";
 import type { NodeIo } from "../../bootstrap/managed/io";
+import { foundingProblem } from "../../service/backups/encryption-choice";
 import type { Setup } from "../../service/setup/setup";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 
@@ -33,7 +34,8 @@ export async function openRestoreIo(
 ): Promise<RestoreIo> {
   const { restoreFrom, restoreFromFile } = options;
   const guarded = guardedDestinations(options, setup);
-  if ((restoreFrom ?? restoreFromFile ?? guarded[0]) === undefined) return {};
+  const message = foundingProblem(options, setup);
+  if ((restoreFrom ?? restoreFromFile ?? guarded[0] ?? message) === undefined) return {};
   const [{ Restorer }, { RestoreFile }, { emptyStartCheck }] = await Promise.all([
     import("./restorer"),
     import("./restore-file"),
@@ -47,10 +49,12 @@ export async function openRestoreIo(
     restoreFromFile === undefined
       ? undefined
       : new RestoreFile(restoreFromFile, systemClock, (source) => new Restorer(source, settings, parts));
+  const findBackups = emptyStartCheck(guarded, options, systemClock);
   return {
     get restore() {
       return fixed ?? file?.hook;
     },
-    checkEmptyStart: emptyStartCheck(guarded, options, systemClock),
+    checkEmptyStart: async () =>
+      (await findBackups()) ?? (message === undefined ? undefined : { reason: "configuration", message }),
   };
 }

@@ -39,6 +39,7 @@ import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { IdentityError } from "../restore/identities";
 import type { FileSource } from "../restore/previews";
+import { choiceProblem, lacksChoice, needsChoice } from "./encryption-choice";
 import { watchBackupFlags } from "./flag-check";
 import type { Flags } from "./flag-conflicts";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
@@ -99,7 +100,7 @@ export class Backups {
   constructor(
     private readonly parts: Omit<SchedulerParts, "rng" | "askSites" | "pin"> & TrialParts & FlagParts,
     private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
-      Partial<Pick<ServerOptions, "restoreIdentityFile" | "standby">> &
+      Partial<Pick<ServerOptions, "restoreIdentityFile" | "standby" | "encryption">> &
       Flags & {
         /** The destinations whose backups would keep this member from starting empty. */
         readonly guarded?: () => readonly string[];
@@ -120,7 +121,7 @@ export class Backups {
     };
     const store = (change: Partial<StoredSchedule>) => this.#store(change, { caller: thisMember });
     this.#recipientFlags = new RecipientFlags(parts, options.backupRecipients, store);
-    this.#scheduleFlags = new ScheduleFlags(parts, options.backupSchedule, store);
+    this.#scheduleFlags = new ScheduleFlags(parts, options.backupSchedule, store, needsChoice(options));
     member.calls.answerLazily(backupFlagsMethod, () => this.#ownFlags());
     const { settled } = this.#recipientFlags;
     // Wait until the recipients are stored, so that the first backup is already encrypted.
@@ -210,6 +211,8 @@ export class Backups {
     const { member } = this.parts;
     const schedule = checkSchedule(input, await this.schedule());
     const recipients = input.recipients && checkRecipients(input.recipients);
+    if (recipients === undefined && this.needsEncryptionChoice)
+      throw new BadSchedule("recipients", choiceProblem("them (--recipient)", "to [] (--no-encryption)"));
     await this.probe(schedule);
     const isSupported = member.state.featureLevel >= encryptedBackupsLevel;
     if (!isSupported && recipients?.[0] !== undefined)
@@ -500,6 +503,11 @@ export class Backups {
 
   get recipients(): readonly string[] {
     return storedRecipients(this.parts.member.state.namedRecords);
+  }
+
+  /** Whether a schedule would be refused without recipients or an empty list of them. */
+  get needsEncryptionChoice(): boolean {
+    return needsChoice(this.options) && lacksChoice(this.parts.member.state.namedRecords);
   }
 
   get #guarded(): string[] {

@@ -83,8 +83,9 @@ export class RecipientFlags {
         if (attempts < quietAttempts || member.state.featureLevel >= encryptedBackupsLevel)
           await member.linearizable();
         if (member.state.featureLevel < encryptedBackupsLevel) {
-          if (recipients.length === 0) return;
-          if (++attempts !== quietAttempts) continue;
+          // "none" delays nothing, but must still be recorded as the operator's choice.
+          if (recipients.length === 0) stopWaiting();
+          if (++attempts !== quietAttempts || recipients.length === 0) continue;
           this.#hasWaited = true;
           log.warn(`${this.uploadProblem}. Until then, this member uploads no backups`, {});
           stopWaiting();

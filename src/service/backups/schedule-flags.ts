@@ -3,11 +3,13 @@
  * are _pending_, and this member writes only to the destinations that they name. The same flag values are applied only
  * once, so that a restart does not undo edits made through REST or the console.
  */
+import { failed } from "../../base/domain/condition";
 import { isRefusal, messageOf } from "../../base/errors";
 import { checkSchedule } from "../../config/backups/schedule";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { type StoredSchedule, storedSchedule } from "../../state/backup-records";
+import { flagChoiceProblem, lacksChoice } from "./encryption-choice";
 import { effectOf, objectionText, objectorsOf } from "./flag-rules";
 import { FlagUse } from "./flag-use";
 import { HandOver } from "./hand-over";
@@ -15,7 +17,7 @@ import type { SchedulerParts } from "./scheduler";
 import { askVoters } from "./voter-flags";
 
 export type FlagParts = Pick<SchedulerParts, "member" | "log"> & {
-  readonly member: MemberWith<"leaderTransfer">;
+  readonly member: MemberWith<"conditions" | "leaderTransfer">;
 };
 
 /** The first rounds are quick, because members that start together wait for each other. */
@@ -32,12 +34,16 @@ export class ScheduleFlags {
   /** Until it has caught up, the member may see earlier states of the record. */
   #hasCaughtUp = false;
   #wasApplied = false;
+  /** Whether the schedule is not stored, because its backups would be unencrypted. */
+  #awaitsRecipients = false;
 
   constructor(
     private readonly parts: FlagParts,
     private readonly wanted: ServerOptions["backupSchedule"],
     /** Fails if the stored schedule has changed since the call began. */
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
+    /** See `encryption-choice.ts`. */
+    private readonly needsChoice = false,
   ) {
     this.#handOver = new HandOver(parts.member, parts.log);
     if (typeof wanted === "object")
@@ -93,6 +99,9 @@ export class ScheduleFlags {
     if (this.wanted === undefined) return;
     // Another member may apply the same flags, and an operator may edit the schedule before the next round.
     member.state.onRecordChange(() => queueMicrotask(() => this.#noteRemoval()));
+    const text = `No backups are taken: ${flagChoiceProblem}.`;
+    const refusal = failed("backup-flags", text, "Restart this member with --backup-recipient.");
+    member.conditions.add(() => (this.#awaitsRecipients ? refusal : undefined));
     let hasWarned = false;
     for (let pauseMs = firstRoundMs; !member.stopping; pauseMs = Math.min(2 * pauseMs, roundMsMax)) {
       try {
@@ -118,6 +127,7 @@ export class ScheduleFlags {
   }
 
   async #round(): Promise<void> {
+    if (this.#checkRecipients()) return;
     if (this.#needsStoring()) {
       const voters = await askVoters(this.parts.member);
       if (this.#needsStoring()) {
@@ -133,6 +143,17 @@ export class ScheduleFlags {
     this.objectors = [];
     if (!this.#wasApplied) this.#warnIfOverridden();
     this.#wasApplied = true;
+  }
+
+  /** Returns true if the flags must wait for recipients, which a setup file or another member may still store. */
+  #checkRecipients(): boolean {
+    const { member, log } = this.parts;
+    const isNew = this.needsChoice && this.#use !== undefined && this.#needsStoring();
+    const waits = isNew && lacksChoice(member.state.namedRecords);
+    if (waits && !this.#awaitsRecipients)
+      log.warn(`--backup-schedule is not applied yet: ${flagChoiceProblem}`, {});
+    if (waits) this.#use.noteWaiting();
+    return (this.#awaitsRecipients = waits);
   }
 
   async #recordUse(use: FlagUse): Promise<void> {

@@ -73,6 +73,8 @@ export class Plan {
     readonly member: MemberWith<"state" | "time">,
     readonly passwords: PasswordHashes,
     private readonly prunes: boolean,
+    /** See `../backups/encryption-choice.ts`. False in a plan that is not written. */
+    readonly needsEncryptionChoice = false,
   ) {
     this.command = create(SetupChangeSchema, { ifAuthRevision: member.state.auth.revision });
   }

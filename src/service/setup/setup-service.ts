@@ -38,6 +38,7 @@ interface SetupParts {
   readonly bcryptCost: number;
   /** Set by `--secure`. */
   readonly requiresAuth?: boolean;
+  readonly needsEncryptionChoice?: boolean;
 }
 
 interface CommitOptions {
@@ -93,7 +94,7 @@ export class SetupService {
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
       await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);
-      const plan = new Plan(member, passwords, prune);
+      const plan = new Plan(member, passwords, prune, this.parts.needsEncryptionChoice);
       const copiedUsers = copiedUsersOf(member.state);
       await fill(plan);
       // Hashing takes time, during which the plan may have seen two different states.

@@ -7,6 +7,7 @@ import { backupProblems, type DestinationHealth, type ScheduleReport } from "../
 import { attempt } from "../../base/attempt";
 import {
   backupProgressKind,
+  hasEncryptionChoice,
   type Records,
   storedRecipients,
   storedSchedule,
@@ -130,7 +131,12 @@ export function scheduledBackups(records: Records, all: readonly DestinationHeal
     ...(all.some(({ paused }) => paused) && { paused: true }),
     ...(attempt(() => storedSchedule(records))?.schedule?.logInterval === "off" && { logArchiveOff: true }),
     ...(storedRecipients(records).length > 0 && { encrypted: true, unencryptedBackups }),
+    ...(isUnencryptedByChoice(records) && { unencryptedByChoice: true }),
     ...(all.some(({ unconfirmed }) => unconfirmed) && { checkUnfinished: true }),
   };
   return { newest: backup, report };
+}
+
+function isUnencryptedByChoice(records: Records): boolean {
+  return storedRecipients(records).length === 0 && hasEncryptionChoice(storedSchedule(records));
 }

@@ -41,6 +41,7 @@ test("a secure, encrypted cluster with a writer, a watcher, backups, a setup fil
     `--encryption-key-file=${key}`,
     `--backup-to=${backups}`,
     "--backup-schedule=24h",
+    "--backup-recipient=none",
     "--backup-log-interval=1s",
   ];
   const cluster = await stage.own(newSecureCluster({ size: 3, flags }));

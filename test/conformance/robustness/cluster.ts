@@ -65,6 +65,7 @@ export class FaultyCluster extends ManagedCluster {
       `--encryption-key-file=${this.#keyFile}`,
       `--backup-to=${this.backupDir}`,
       "--backup-schedule=@daily",
+      "--backup-recipient=none",
       "--backup-log-interval=1s",
       // Low values, as in etcd's scenarios, so that a short run has truncations, batches and notifications.
       "--snapshot-count=50",

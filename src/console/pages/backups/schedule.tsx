@@ -11,7 +11,7 @@ import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../destination/options";
 import { Problem } from "../../../api/http/problem";
 import { Button, CancelButton, LinkButton } from "../../components/button";
-import { Field, Form, TextArea, TextInput } from "../../components/form";
+import { Checkbox, Field, Form, TextArea, TextInput } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";
 import { type Command, Commands } from "../../components/values";
 import { succeeded } from "../../outcome";
@@ -20,7 +20,11 @@ import { curl, curlJson, keelson } from "../keys/commands";
 import { flagText } from "../restore/commands";
 import { backupsArea } from "./status";
 
-type Values = BackupSchedule & { readonly recipients: readonly string[] };
+type Values = BackupSchedule & {
+  readonly recipients: readonly string[];
+  /** The checkbox that accepts unencrypted backups of encrypted data. */
+  readonly isUnencrypted?: boolean;
+};
 
 const suggested: BackupSchedule = {
   when: "1h",
@@ -47,7 +51,7 @@ export const schedulePage: Page = {
 };
 
 function formOf(request: PageRequest, values: Values, version: number, bad?: BadSchedule): PageContent {
-  const field = (name: keyof Values, label: string, help: string) => {
+  const field = (name: BadSchedule["field"], label: string, help: string) => {
     const invalid = bad?.field === name;
     return (
       <Field label={label} for={name} help={help} problem={invalid ? bad.problem : undefined}>
@@ -97,6 +101,11 @@ function formOf(request: PageRequest, values: Values, version: number, bad?: Bad
             "Encrypt to",
             "age public keys (age1…), one per line. A restore requires one of the matching private keys. Leave empty to disable encryption.",
           )}
+          {request.services.backups.needsEncryptionChoice && (
+            <Checkbox name="unencrypted" checked={values.isUnencrypted === true}>
+              Without a key, store unencrypted backups although the data directory is encrypted
+            </Checkbox>
+          )}
           <div class="actions">
             <Button kind="primary">Test and save</Button>
             <CancelButton href="/ui/backups" />
@@ -122,17 +131,24 @@ function posted({ form }: PostRequest): { values: Values; version: number } {
     maxAge: text("maxAge"),
     // A private key that was pasted by mistake must not be shown again. Its prefix alone gets the same error.
     recipients: lines("recipients").map((line) => (containsIdentity(line) ? "AGE-SECRET-KEY-1…" : line)),
+    isUnencrypted: form.text("unencrypted") !== undefined,
   };
   const version = Number(/^\d{1,15}$/.exec(text("version"))?.[0] ?? 0);
   return { values, version };
 }
 
-/** The commands mention recipients only if the new or the previous schedule has some. */
+/** An empty field asks for unencrypted backups only if it was cleared, or together with the checkbox. */
+function setsRecipients({ recipients, isUnencrypted }: Values, before: readonly string[]): boolean {
+  return recipients.length > 0 || before.length > 0 || isUnencrypted === true;
+}
+
 function saveCommands(
   request: PageRequest,
-  { recipients, ...schedule }: Values,
+  values: Values,
   before = request.services.backups.recipients,
 ): [Command, Command] {
+  const { recipients, isUnencrypted: _, ...schedule } = values;
+  const isRelevant = setsRecipients(values, before);
   const flags = [
     ...flagText("when", schedule.when),
     ...schedule.to.flatMap((to) => flagText("to", to.trim())),
@@ -140,9 +156,8 @@ function saveCommands(
     ...(schedule.logInterval ? flagText("log-interval", schedule.logInterval) : []),
     ...flagText("max-age", schedule.maxAge || "auto"),
     ...recipients.flatMap((recipient) => flagText("recipient", recipient.trim())),
-    ...(recipients.length === 0 && before.length > 0 ? ["--no-encryption"] : []),
+    ...(recipients.length === 0 && isRelevant ? ["--no-encryption"] : []),
   ];
-  const isRelevant = recipients.length > 0 || before.length > 0;
   return [
     keelson(request, `backup schedule set ${flags.join(" ")}`),
     curlJson(request.origin, "PUT", "/backups/schedule", { ...schedule, ...(isRelevant && { recipients }) }),
@@ -157,11 +172,21 @@ export const saveSchedule: Action = {
     const { values, version } = posted(request);
     const before = services.backups.recipients;
     try {
-      const { schedule, warnings } = await services.backups.setSchedule(values, version, call);
+      if (!setsRecipients(values, before) && services.backups.needsEncryptionChoice)
+        throw new BadSchedule(
+          "recipients",
+          "the data directory is encrypted; enter a public key, or select the checkbox below",
+        );
+      const recipients = setsRecipients(values, before) ? values.recipients : undefined;
+      const { schedule, warnings } = await services.backups.setSchedule(
+        { ...values, recipients },
+        version,
+        call,
+      );
       return succeeded(
         "/ui/backups",
         `Backups scheduled: ${schedule.when}, to ${schedule.to.join(", ")}`,
-        saveCommands(request, { ...schedule, recipients: values.recipients }, before)[0],
+        saveCommands(request, { ...values, ...schedule }, before)[0],
         warnings[0],
       );
     } catch (error) {

@@ -14,6 +14,7 @@ import {
   backupProgressKind,
   backupScheduleKind,
   checksumsOf,
+  hasEncryptionChoice,
   recipientsChecksum,
   replacedOf,
   scheduleName,
@@ -21,7 +22,9 @@ import {
   type StoredSchedule,
   storedSchedule,
 } from "../../../state/backup-records";
+import { choiceProblem, lacksChoice } from "../../backups/encryption-choice";
 import { scheduleWrites } from "../../backups/schedule-writes";
+import { BadSetup } from "../field";
 import { chooseRecipients } from "../rules/recipients";
 import { closedObject, type Detail, type Plan, section } from "../section";
 
@@ -39,7 +42,8 @@ const BackupShape = closedObject("SetupBackup", {
   ),
   recipients: Type.Optional(
     Type.Array(Type.String(), {
-      description: "The age public keys for encrypting backups. Unchanged if omitted.",
+      description:
+        "The age public keys for encrypting backups. Unchanged if omitted, but a new schedule of encrypted data requires them, or [].",
     }),
   ),
 });
@@ -89,8 +93,18 @@ export const backup = section({
       return given[name]?.refuse(error.problem) ?? field.refuse(`missing field "${name}"; ${error.problem}`);
     }
   },
-  plan: planBackup,
+  plan: planGivenBackup,
 });
+
+function planGivenBackup(given: Wanted, plan: Plan): void {
+  const records = plan.member.state.namedRecords;
+  const isNew = given.schedule !== "off" && given.recipients === undefined;
+  if (isNew && plan.needsEncryptionChoice && lacksChoice(records))
+    throw new BadSetup(choiceProblem("backup.recipients", "to []"));
+  // An empty list is recorded as a choice even if it changes nothing.
+  const isFirstChoice = given.recipients?.length === 0 && !hasEncryptionChoice(storedSchedule(records));
+  planBackup(given, plan, isFirstChoice ? {} : undefined);
+}
 
 function planBackup(given: Wanted, plan: Plan, noted?: Partial<StoredSchedule>): void {
   const records = plan.member.state.namedRecords;
@@ -121,7 +135,7 @@ function planBackup(given: Wanted, plan: Plan, noted?: Partial<StoredSchedule>):
 /** Plans the section for `--apply-file`. Returns true if the cluster keeps recipients that differ from the file's. */
 export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boolean {
   if (recipients === undefined) {
-    planBackup(rest, plan);
+    planGivenBackup(rest, plan);
     return false;
   }
   const stored = historyFor(recipients, plan);

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { findingOf } from "../doctor";
 import type { ClusterReport } from "../report";
-import { examineEncryption } from "./encryption";
+import { examineEncryption, judgeBackupEncryption } from "./encryption";
 
 const off = { state: "off", progress: 1, pending: [] };
 const done = { ...off, state: "encrypted", masterKeyId: "a", masterKeyVerified: true };
@@ -49,6 +49,9 @@ test("unencrypted backups are reported only where some data is encrypted", () =>
   expect(findingsOf([done], {})).toBe(
     "warn: The data directory is encrypted, but the scheduled backups are not.",
   );
+  const isAdvisory = (backupSchedule: object) =>
+    judgeBackupEncryption(true, backupSchedule).map(({ advisory }) => advisory === true);
+  expect([{}, { unencryptedByChoice: true }].flatMap(isAdvisory)).toEqual([false, true]);
   expect(findingsOf([done], { encrypted: true, unencryptedBackups: 0 })).toStartWith("ok:");
   expect(findingsOf([off], { encrypted: true, unencryptedBackups: 2 })).toStartWith(
     "warn: Not encrypted: 2 older backups",

@@ -8,7 +8,13 @@ import type { ReportFacts } from "../report";
 import { problemsOr } from "./list";
 
 export type Schedule =
-  { readonly encrypted?: boolean; readonly unencryptedBackups?: number } | null | undefined;
+  | {
+      readonly encrypted?: boolean;
+      readonly unencryptedByChoice?: boolean;
+      readonly unencryptedBackups?: number;
+    }
+  | null
+  | undefined;
 
 const check = "encryption";
 
@@ -22,8 +28,11 @@ export function judgeBackupEncryption(isDirectoryEncrypted: boolean, schedule: S
   if (!schedule) return [];
   const { encrypted = false, unencryptedBackups = 0 } = schedule;
   if (isDirectoryEncrypted && !encrypted) {
-    const fix = "Create a key with keelson keygen --age FILE, and set --backup-recipient.";
-    return [warning(check, "The data directory is encrypted, but the scheduled backups are not.", fix)];
+    const text = "The data directory is encrypted, but the scheduled backups are not.";
+    const fix = "Create a key with keelson keygen --age FILE, and set --backup-recipient";
+    return schedule.unencryptedByChoice === true
+      ? [warning(check, text, `${fix}.`)]
+      : [failed(check, text, `${fix}, or set it to none to keep unencrypted backups.`)];
   }
   if (!encrypted || unencryptedBackups === 0) return [];
   const text = `Not encrypted: ${plural(unencryptedBackups, "older backup")} and the log archive from the same period.`;
