@@ -34,7 +34,7 @@ export async function openRestoreIo(
 ): Promise<RestoreIo> {
   const { restoreFrom, restoreFromFile } = options;
   const guarded = guardedDestinations(options, setup);
-  const message = foundingProblem(options, setup);
+  const message = foundingProblem(options, setup?.backup);
   if ((restoreFrom ?? restoreFromFile ?? guarded[0] ?? message) === undefined) return {};
   const [{ Restorer }, { RestoreFile }, { emptyStartCheck }] = await Promise.all([
     import("./restorer"),

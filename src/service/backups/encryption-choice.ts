@@ -4,7 +4,12 @@
  */
 import type { ServerOptions } from "../../config/server-options";
 import { hasEncryptionChoice, type Records, storedSchedule } from "../../state/backup-records";
-import type { Setup } from "../setup/setup";
+
+/** The section `backup` of a setup file. */
+interface FileBackup {
+  readonly schedule: string;
+  readonly recipients?: readonly string[];
+}
 
 /** `setting` names where the recipients belong, and `none` how to ask for unencrypted backups there. */
 export const choiceProblem = (setting: string, none: string): string =>
@@ -27,8 +32,8 @@ export function lacksChoice(records: Records): boolean {
 }
 
 /** Why a new cluster must not be created with these settings, if they schedule backups. */
-export function foundingProblem(options: ServerOptions, setup: Setup | undefined): string | undefined {
-  if (!needsChoice(options) || setup?.backup?.recipients !== undefined) return undefined;
-  const isInFile = (setup?.backup?.schedule ?? "off") !== "off";
+export function foundingProblem(options: ServerOptions, inFile: FileBackup | undefined): string | undefined {
+  if (!needsChoice(options) || inFile?.recipients !== undefined) return undefined;
+  const isInFile = (inFile?.schedule ?? "off") !== "off";
   return isInFile || typeof options.backupSchedule === "object" ? flagChoiceProblem : undefined;
 }
