@@ -15,7 +15,8 @@ import type { Environment, ParsedCommand } from "../config/parse";
 import type { ServerOptions } from "../config/server-options";
 import { readStandbyLogin } from "../config/standby-settings";
 import { Jwt, readJwtOptions } from "../service/auth/jwt";
-import { applyFileWarnings } from "../service/setup/setup";
+import { foundingProblem } from "../service/backups/encryption-choice";
+import { applyFileWarnings, type Setup } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
 import { readSecretFile } from "../transport/peer/cluster-secret";
 import { peerAuthenticationProblem } from "../transport/peer/peer-authentication";
@@ -95,7 +96,8 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
     if (downgrade !== undefined) throw new Error(downgrade);
     const { secretFile, isSecure = false } = options.managed ?? {};
     const secrets = secretFile ? readSecretFile(secretFile, isSecure, warn).cas : undefined;
-    warnings.push(...applyFileWarnings(openApplyFile(options, environment, { warn }) ?? {}));
+    const setup = openApplyFile(options, environment, { warn });
+    warnings.push(...applyFileWarnings(setup ?? {}), ...backupEncryptionWarnings(options, setup));
     if (options.jwt !== undefined) void new Jwt(readJwtOptions(options.jwt));
     // A command is not run, and a KMS is not called.
     for (const source of [options.encryption.key, options.encryption.oldKey]) {
@@ -112,6 +114,16 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
   } catch (error) {
     return { problem: (error as Error).message, warnings: [] };
   }
+}
+
+/** Throws if the member would create a cluster. An existing one may have the recipients, which only a start can tell. */
+function backupEncryptionWarnings(options: ServerOptions, setup: Setup | undefined): string[] {
+  const problem = foundingProblem(options, setup?.backup);
+  if (problem === undefined) return [];
+  const { joinEndpoints, initialClusterState, restoreFrom } = options;
+  const joins = joinEndpoints.length > 0 || initialClusterState === "existing";
+  if (!joins && restoreFrom === undefined && !hasData(options)) throw new Error(problem);
+  return [`unless the cluster already has backup recipients, ${problem}`];
 }
 
 /** These do not prevent a start. Each credential is read separately, so that one problem does not hide another. */

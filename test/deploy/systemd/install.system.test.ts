@@ -53,7 +53,7 @@ isolatedTest(
       "EADDRNOTAVAIL",
     );
     await expectRefusal(machine, `${forced} -- --listen-metrics-urls http://127.0.0.1:81`, "privileged port");
-    await machine.run(`echo 'backup: {schedule: 1h, to: [/srv/backups]}' |
+    await machine.run(`echo 'backup: {schedule: 1h, to: [/srv/backups], recipients: []}' |
       keelson apply -f - --cluster-secret-file cluster.secret 2>&1 | grep -e --prevent-empty-start=/srv/backups`);
     await expectRefusal(machine, forced, "could not write to /srv/backups");
     await machine.untilSucceeds("keelson backup status --cluster-secret-file cluster.secret");

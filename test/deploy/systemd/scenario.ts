@@ -1,9 +1,13 @@
 /** Draws a member, its files and a series of installer runs from a seed. The result consists of shell commands. */
+import { generateIdentity } from "../../../src/base/crypto/age/keys";
 import { SeededRng } from "../../../src/base/rng";
 import { shellQuoted } from "../../../src/base/text/shell-words";
 import { pick } from "../../faults/everything/draw";
 import { gateway } from "../containers/network";
 import { asAdmin, failingFlags } from "./installing";
+
+/** Encrypted data requires one for its backups. */
+const { recipient } = generateIdentity();
 
 /** Has one valid file of each kind. */
 export const stock = "/var/stock";
@@ -215,7 +219,7 @@ export function scenarioOf(seed: number) {
       ...directories,
       ...transport(),
       ...backups(),
-      ...(keyKind !== "none" && masterKey("encryption-", "a", keyKind)),
+      ...(keyKind !== "none" && { ...masterKey("encryption-", "a", keyKind), "backup-recipient": recipient }),
       ...some(optional),
     },
     mode !== "static" && rng.below(4) === 0,
