@@ -14,7 +14,7 @@ const unchecked = (endpoints: readonly Endpoint[], tls: TlsSettings | undefined)
   endpoints.find((endpoint) => admitsAnyone(endpoint, tls));
 
 /** A client listener that admits other machines without credentials, unless authentication is enabled. */
-function openClientEndpointOf(options: ServerOptions): Endpoint | undefined {
+export function openClientEndpointOf(options: ServerOptions): Endpoint | undefined {
   const http = options.hasPasswordListeners ? [] : options.listenClientHttpEndpoints;
   return unchecked(outside([...options.listenClientEndpoints, ...http]), options.clientTls);
 }
