@@ -72,7 +72,7 @@ test("a flag whose name suggests a secret is declared secret, or listed here", (
     .filter(({ name, type }) => suggestsSecret.test(name) && !type.standsAlone)
     .filter(({ type }) => (type.secrecy ?? "public-file") === "public-file");
   expect(new Set(undeclared.map(({ name }) => name))).toEqual(
-    new Set(["for-user", "initial-cluster-token", "only-key"]),
+    new Set(["for-user", "initial-cluster-token", "old-passwords", "only-key"]),
   );
 });
 
