@@ -5,7 +5,7 @@
 import { refuse } from "../base/errors";
 import { waitIn } from "../base/trace";
 import type { Call } from "./call";
-import { admin, type Caller, type Credentials, nobody, unauthenticated } from "./caller";
+import { type Caller, type Credentials, nobody, unauthenticated } from "./caller";
 import type { Identification, MemberView } from "./member-view";
 import type { BoundMethod, BoundMethods, Rules } from "./methods";
 import type { GrpcObserver } from "./observer";
@@ -44,11 +44,12 @@ export class Admission {
 
   /** Returns the caller that these credentials identify. While authentication is off, only a standby's token counts. */
   callerOf(credentials: Credentials, from?: Pick<Call, "remote">): Caller {
-    const { callers } = this;
-    if (callers.enabled) return callers.identify(credentials, from);
     const { token, certificate } = credentials;
-    if (token !== undefined && callers.isStandbyToken?.(token) === true) return admin;
-    return unauthenticated(certificate?.commonName);
+    const admin = token === undefined ? undefined : this.member.standbyAdminOf?.(token);
+    if (admin !== undefined) return admin;
+    return this.callers.enabled
+      ? this.callers.identify(credentials, from)
+      : unauthenticated(certificate?.commonName);
   }
 
   /** Throws if the RPC must be refused. `serializable` is true for a RangeRequest that has this flag set. */

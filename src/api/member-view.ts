@@ -15,8 +15,6 @@ export interface Identification {
    * promise, which must be awaited. Otherwise it returns undefined.
    */
   settle(credentials: Credentials): Promise<void> | undefined;
-  /** Whether this is the admin token of a standby that requires it for RPCs, although authentication is off. */
-  readonly isStandbyToken?: ((token: string) => boolean) | undefined;
 }
 
 /** What the APIs need to know about the member to decide whether to admit a call. */
@@ -39,6 +37,8 @@ export interface MemberView {
   awaitCurrentState?(withoutQuorum: boolean): Promise<void>;
   /** Identifies callers by their credentials. Without this field, every caller is anonymous. */
   readonly callers?: Identification;
+  /** The caller with this token, if it is the admin token of a standby that accepts it for RPCs. */
+  standbyAdminOf?(token: string): Caller | undefined;
   /** Reports an RPC that failed authentication or a permission check. */
   denied?(method: Method, call: Call, error: StoreError, request: Message | undefined): void;
   /** Returns an error if the caller lacks the permission. Without this method, everything is allowed. */

@@ -106,6 +106,11 @@ function formProblemOf(error: unknown): Problem | undefined {
       "unavailable",
       `Password logins are suspended on this standby. ${loginRefusals["passwords-suspended"].fix} If it is not, sign in as root over loopback.`,
     );
+  if (isRefusal(error, "standbyClosed"))
+    return new Problem(
+      "unauthorized",
+      "This standby accepts no passwords, because its source may also require a client certificate. Leave the user empty, and enter the admin token.",
+    );
   if (isRefusal(error, "tooManyLogins"))
     return new Problem(
       "too-many-requests",

@@ -44,7 +44,7 @@ export interface CheckFacts {
   /** True if the target imports records, and false if it is written through etcd's API. */
   readonly takesRecords: boolean;
   readonly hasNoSpaceAlarm: boolean;
-  /** An endpoint at which anyone could read the copy, although the source requires credentials. */
+  /** An endpoint of the target that serves anyone, although the source requires a client certificate. */
   readonly openEndpoint?: string | undefined;
   /** The source's largest key, if the target rejects a put of that size. */
   readonly oversizedKey: KeySize | undefined;
@@ -73,7 +73,7 @@ export function startRefusal(facts: CheckFacts): string | undefined {
 
 function targetIsOpen({ openEndpoint }: CheckFacts): string | undefined {
   if (openEndpoint === undefined) return undefined;
-  return `--to: the source requires a client certificate, but anyone who can reach ${openEndpoint} could read the copy; enable authentication on the target, or restart it with --secure or --client-cert-auth`;
+  return `--to: the source requires a client certificate, but anyone who can reach ${openEndpoint} needs none; enable authentication on the target, or restart it with --secure or --client-cert-auth`;
 }
 
 /** A cluster with this alarm accepts no further data. */

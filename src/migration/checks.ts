@@ -71,8 +71,7 @@ async function gatherFacts(
   const facts: CheckFacts = {
     takesRecords,
     hasNoSpaceAlarm: alarms.some(({ alarm }) => alarm === AlarmType.NOSPACE),
-    // Authentication is copied before the keys, but the need for a certificate is not.
-    openEndpoint: auth?.enabled ? undefined : await newlyOpenEndpointOf(source, store),
+    openEndpoint: await newlyOpenEndpointOf(source, store),
     oversizedKey,
     access: auth && {
       source: auth,

@@ -128,7 +128,8 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   const tracer = await startTracing(parts, meter);
   const measured = rpcMeter(metrics.grpc, meter);
   const observer = tracer?.observing(measured) ?? measured;
-  const admission = new Admission(memberView(member, access, audit), observer);
+  const standbyAdminOf = (token: string) => (guard.admits(token) ? logins.root : undefined);
+  const admission = new Admission({ ...memberView(member, access, audit), standbyAdminOf }, observer);
   const shared = { ...parts, fatal: ends.fatal, admission };
   const { grpc, gateway } = createRpcApis({
     ...shared,

@@ -57,7 +57,7 @@ export function createServices(
     issuers,
     tokenTtlMs: options.tokenTtlMs,
     jwt,
-    isStandbyToken: (token) => guard.admits(token),
+    isClosedStandby: () => guard.isClosed,
   });
   const heldCalls = new HeldCalls(member, access.root);
   const watching = watchBackendOf(member, audit, heldCalls);

@@ -397,7 +397,7 @@ function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsU
       {needsUser ? (
         <li>Authentication is required for all clients</li>
       ) : of.closedStandby ? (
-        <li>All clients need the admin token, because the source requires credentials</li>
+        <li>Clients need the admin token or a certificate, because the source requires credentials</li>
       ) : of.adminToken ? (
         <li>The console and REST API require the admin token</li>
       ) : (

@@ -12,20 +12,22 @@ export function greeting(
   options: ServerOptions,
   { name, clientUrls, consoleUrls, guard }: Pick<Server, "name" | "clientUrls" | "consoleUrls" | "guard">,
   hasUsers = false,
+  isStandby = false,
 ): string {
   const [url] = clientUrls;
   // When started by npm from a source checkout, `keelson` is not on the user's PATH.
   const program = process.env["npm_lifecycle_event"] === undefined ? "keelson" : "npx keelson";
   const tokenFile = guard.ownTokenFile ?? options.adminTokenFile;
   const ctl = `${program} ctl --endpoints=${dialable(url!)}${certificateFlags(options, url!)}`;
-  const [command, accessLines] = guard.isClosed
-    ? [`${ctl} --token-file=${shellQuoted(tokenFile!)} ls`, [`anyone with the admin token in ${tokenFile}`]]
-    : [`${ctl} put greeting hello`, access(options, hasUsers)];
+  const login = guard.isClosed ? ` --token-file=${shellQuoted(tokenFile!)}` : "";
+  const accessLines = guard.isClosed
+    ? ["The source requires credentials, so this standby does too.", `Its admin token is in ${tokenFile}.`]
+    : access(options, hasUsers);
   const rows = [
     ["Member", name],
     ["Data", resolve(options.dataDirectory)],
     ["Console", consoleAddress(consoleUrls)],
-    ["CLI", command],
+    ["CLI", `${ctl}${login} ${isStandby ? "ls" : "put greeting hello"}`],
     ...accessLines.map((line, at) => [at === 0 ? "Access" : "", line]),
   ];
   const lines = rows.map(([label = "", text = ""]) => `  ${label.padEnd(9)}${text}\n`);
@@ -75,7 +77,7 @@ function access(options: ServerOptions, hasUsers: boolean): string[] {
   const token = options.adminTokenFile;
   return [
     who,
-    "Authentication is disabled: clients can read and write all keys.",
+    "Authentication is disabled: clients have access to all keys.",
     ...passwords,
     ...(token !== undefined ? [`The console and the REST API require the token in ${token}.`] : []),
     ...(token === undefined && open.length > 0

@@ -124,7 +124,8 @@ export async function serve(
     server = started;
     if (server === undefined) return;
     log.info("ready to serve client requests", { clientUrls: server.clientUrls });
-    log.tellTerminal(greeting(options, server, server.member.state.auth.enabled));
+    const { auth, standby } = server.member.state;
+    log.tellTerminal(greeting(options, server, auth.enabled, standby.active !== undefined));
     supervisor.ready();
   };
   const ends = {

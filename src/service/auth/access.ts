@@ -34,7 +34,8 @@ export interface AccessOptions {
   readonly isRequired?: boolean;
   /** Verifies the tokens of identity providers. */
   readonly issuers?: Issuers;
-  readonly isStandbyToken?: Identification["isStandbyToken"];
+  /** True on a standby that accepts no passwords, because its source may require a certificate too. */
+  readonly isClosedStandby?: () => boolean;
 }
 
 const unknownToken: Caller = { ...nobody, hasBadToken: true };
@@ -43,7 +44,7 @@ const tokenLetters = 16;
 
 export class Access implements Identification, Pick<MemberView, "refusal"> {
   readonly isRequired: boolean;
-  readonly isStandbyToken: Identification["isStandbyToken"];
+  readonly #isClosedStandby: AccessOptions["isClosedStandby"];
   readonly #member: Host;
   readonly #simple: SimpleTokens;
   readonly #stored: StoredTokens;
@@ -60,7 +61,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
 
   constructor(member: Host, options: AccessOptions) {
     this.isRequired = options.isRequired ?? false;
-    this.isStandbyToken = options.isStandbyToken;
+    this.#isClosedStandby = options.isClosedStandby;
     this.#member = member;
     this.#audit = options.audit ?? noAudit;
     this.#issuers = options.issuers;
@@ -223,6 +224,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     if (!auth.enabled) throw refuse("authNotEnabled");
     const user = auth.user(name);
     try {
+      if (this.#isClosedStandby?.() === true) throw refuse("standbyClosed");
       if (isLoginSuspended(this.#member, name, remote)) throw refuse("standbyPasswords");
       if (!(await this.#throttle.check({ ...this.#attempt(name, password, remote), trace }))) {
         throw refuse(user?.options?.noPassword === true ? "noPasswordUser" : "authFailed");

@@ -9,11 +9,21 @@ import { ensureEtcd } from "../../tools/etcd";
 import { frame, GrpcClient as RawClient } from "../../tools/grpc-client";
 import { freePorts, scratchDir, type Server, startKeelson } from "../../tools/server";
 import { atOnce, enableAuth, put, quickEtcd, Stage } from "../migration/support";
-import { contentsOf, fileWith, keelson, outcomeOf, root, startStandby, untilCaughtUp } from "./support";
+import {
+  contentsOf,
+  fileWith,
+  keelson,
+  outcomeOf,
+  root,
+  rootHeaders,
+  startStandby,
+  untilCaughtUp,
+} from "./support";
 
 await ensureEtcd();
 
 const closed = "the source of this standby requires credentials";
+const wouldOpen = "a promotion would make this standby easier to read";
 const ca = new TestCa(scratchDir("certificates"));
 const [server, client] = [ca.issue("server"), ca.issue("client")];
 const serverFlags = [
@@ -110,8 +120,8 @@ test("a standby is promoted only once it requires a login of its own", async () 
   const standby = await startStandby(stage, source.url, certificateFlags("standby-"));
   await untilCaughtUp(standby);
   const to = `--to=${standby.url}`;
-  expect(await source.migrate(to).refusal()).toContain(closed);
-  expect(await stage.migrate(to, "--release", "--freeze-source=false").refusal()).toContain(closed);
+  expect(await source.migrate(to).refusal()).toContain(wouldOpen);
+  expect(await stage.migrate(to, "--release", "--freeze-source=false").refusal()).toContain(wouldOpen);
 
   const token = readFileSync(tokenFileOf(standby), "utf8").trim();
   const options = { endpoints: [standby.url], token: () => token };
@@ -147,6 +157,30 @@ test("a client certificate needs no token, and --admin-token-file replaces the s
   expect(await get(`--endpoints=${standby.url}`, `--token-file=${file}`).output()).toContain("hunter2");
   expect(await get(`--endpoints=${standby.url}`).refusal()).toContain(closed);
   expect(statSync(tokenFileOf(standby), { throwIfNoEntry: false })).toBeUndefined();
+  expect(await source.migrate(`--to=${url}`, "--dry-run").refusal()).toContain(wouldOpen);
+});
+
+test("a password does not replace the certificate that the source requires too", async () => {
+  await using stage = new Stage();
+  const source = await startSource(stage);
+  const admin = stage.client(source.plainUrl, root);
+  await admin.call("userAdd", { name: "client", password: "unused" });
+  await admin.call("userGrantRole", { user: "client", role: "root" });
+  await enableAuth(admin, root.password);
+  const standby = await startStandby(stage, source.url, certificateFlags("standby-"));
+  await untilCaughtUp(standby);
+  expect(await outcomeOf(contentsOf(stage.client(standby.url, root)))).toContain(closed);
+  const overRest = await fetch(`${standby.url}/api/v1/overview`, { headers: rootHeaders });
+  expect([overRest.ok, await overRest.text()]).toEqual([false, expect.stringContaining(closed)]);
+  const flags = [`--endpoints=${standby.url}`, `--token-file=${tokenFileOf(standby)}`];
+  expect(await keelson(stage, "ctl", "get", "--prefix", "/", ...flags).output()).toContain("hunter2");
+
+  const login = `--to-user=root:${root.password}`;
+  expect(await source.migrate(`--to=${standby.url}`, login).refusal()).toContain(closed);
+  const target = await stage.own(startKeelson());
+  expect(await source.migrate(`--to=${target.url}`, login).refusal()).toContain(
+    "requires a client certificate",
+  );
 });
 
 test("a migration refuses a target that is easier to read than its source", async () => {
@@ -156,7 +190,7 @@ test("a migration refuses a target that is easier to read than its source", asyn
   const to = `--to=${target.url}`;
   for (const words of [[to], [to, "--dry-run"]])
     expect(await source.migrate(...words).refusal()).toContain(
-      `anyone who can reach ${target.url} could read`,
+      `anyone who can reach ${target.url} needs none`,
     );
   expect((await contentsOf(stage.client(target.url))).kvs).toEqual([]);
   // Credentials that the source does not require are no reason to refuse.

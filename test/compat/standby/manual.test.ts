@@ -62,7 +62,8 @@ async function startKubernetes(stage: Stage, balancer: RecordingProxy) {
 test("the standby page works as documented, and the API server survives a cut-over and a lost cluster", async () => {
   await using stage = new Stage();
   const folder = scratchDir("standby-manual");
-  const [etcdPort = 0, tlsPort, deadPort, port, peerPort, standbyTlsPort] = await freePorts(6);
+  const [etcdPort = 0, tlsPort, deadPort, port, peerPort, standbyTlsPort, metricsPort] = await freePorts(7);
+  const metrics = { url: `http://127.0.0.1:${metricsPort}` };
   const standby = { url: `http://127.0.0.1:${port}` };
   const standbyTlsUrl = `https://127.0.0.1:${standbyTlsPort}`;
   const blocks = new Map(markedBlocks("web/docs/standby.md").map(({ mark, text }) => [mark, text]));
@@ -131,22 +132,30 @@ test("the standby page works as documented, and the API server survives a cut-ov
   expect((await stage.client(restored.url).call("range", prefix)).kvs).toEqual(chosen);
   await restored.kill();
 
-  // As on etcd, the API server has a plain listener of its own.
-  trial.child.kill();
-  await trial.output();
-  blocks.set("restart", `${start.trimEnd()} ${flags.join(" ")}`);
-  const member = run("restart", `KEELSON_LISTEN_CLIENT_URLS=${standby.url},${standbyTlsUrl} ${peers} exec `);
-  await untilCaughtUp(standby);
+  const restart = async (running: typeof trial, urls: string) => {
+    running.child.kill();
+    await running.output();
+    blocks.set("restart", `${start.trimEnd()} ${flags.join(" ")}`);
+    return run(
+      "restart",
+      `KEELSON_LISTEN_METRICS_URLS=${metrics.url} KEELSON_LISTEN_CLIENT_URLS=${urls} ${peers} exec `,
+    );
+  };
+  const withTls = await restart(trial, standbyTlsUrl);
+  await untilCaughtUp(metrics);
   const writers = startWriters(source, "writer/");
   const cutOver = run("standby: cut over", "exec ");
   await cutOver.says("press Enter");
-  await untilCaughtUp(standby);
+  await untilCaughtUp(metrics);
   await cutOver.child.stdin.write("\n");
   await cutOver.child.stdin.flush();
   await cutOver.output();
   expect(cutOver.said()).not.toMatch(/snapshot|copying/);
   expect(new Set(await writers.refusals)).toEqual(new Set(["StoreError: etcdserver: corrupt cluster"]));
+  // As on etcd, the API server gets a plain listener of its own.
+  const member = await restart(withTls, `${standby.url},${standbyTlsUrl}`);
   const primary = stage.client(standby.url);
+  await untilAnswered("it serves again", async () => (await contentsOf(primary)).revision > 0n);
   const written = Object.entries(await valuesOf(primary)).filter(([key]) => key.startsWith("writer/"));
   expect(Object.fromEntries(written)).toEqual(writers.acknowledged);
   balancer.target = standby.url;

@@ -1,5 +1,6 @@
 /** What a standby says about its source, and about a source whose administrators have no passwords. */
 import { expect, test } from "bun:test";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { GrpcClient } from "../../../src/client/grpc-client";
 import { TestCa } from "../../../src/transport/tls/test-support";
@@ -112,22 +113,25 @@ test.each(etcdReleases)(
     ];
     const standby = await startStandby(stage, url, flags);
     await untilCaughtUp(standby);
-    const tokenFlag = `--token-file=${join(standby.dataDir, "admin-token")}`;
+    const tokenFile = join(standby.dataDir, "admin-token");
+    const tokenFlag = `--token-file=${tokenFile}`;
     expect(await keelson(stage, "status", `--endpoints=${standby.url}`, tokenFlag).output(1)).toContain(
       "following",
     );
 
     // Both ways that the manual names for gRPC work.
-    const admin = { name: "admin", password: "secret" };
-    await source.call("userAdd", admin);
-    await source.call("userGrantRole", { user: admin.name, role: "root" });
     const reads = (copy: GrpcClient) =>
       untilAnswered(
         "it reads",
         () => Bun.sleep(500).then(async () => (await contentsOf(copy)).kvs.length === 1),
         patienceMs,
       );
-    await reads(stage.client(standby.url, admin));
+    await reads(
+      stage.adopt(
+        new GrpcClient({ endpoints: [standby.url], token: () => readFileSync(tokenFile, "utf8").trim() }),
+        (one) => one.close(),
+      ),
+    );
     await standby.kill();
     const ownUrl = `https://127.0.0.1:${own}`;
     await startStandby(

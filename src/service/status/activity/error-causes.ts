@@ -104,6 +104,7 @@ const byRefusal: Partial<Record<RefusalName, ErrorCause>> = {
   standbyCopying: "migration",
   standbyPasswords: "migration",
   standbyClosed: "migration",
+  standbyWouldOpen: "migration",
   standbyUsers: "migration",
   corrupt: "corrupt-alarm",
   compacted: "compacted",
