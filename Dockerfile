@@ -44,10 +44,8 @@ RUN install -d -o keelson -g keelson -m 0700 /var/backups/keelson
 USER 2379
 WORKDIR /var/lib/keelson
 VOLUME /var/lib/keelson
-# Variables rather than arguments: whoever gives some of either keeps the rest.
-ENV ETCD_DATA_DIR=/var/lib/keelson/data \
-    ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379 \
-    ETCD_ADVERTISE_CLIENT_URLS=http://localhost:2379
+# A variable, because a container's arguments would replace CMD. No listen URL: other containers can reach even an unpublished port.
+ENV ETCD_DATA_DIR=/var/lib/keelson/data
 EXPOSE 2379 2380
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s CMD ["keelson", "health"]

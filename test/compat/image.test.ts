@@ -1,7 +1,7 @@
 /** What the Dockerfile sets, and the manual's commands around it, read by the real parser: there may be no engine to run them. */
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { version } from "../../package.json";
 import { parseCommandLine } from "../../src/config/parse";
 import { etcdLevel } from "../../src/base/version";
@@ -82,14 +82,12 @@ test("the build stage has the changelog, which is a page of the console", () => 
   expect(valuesOf("build", "COPY").join(" ").split(" ")).toContain("CHANGELOG.md");
 });
 
-test("the manual's container is reachable only locally, and requires a token", () => {
-  const command = /^docker run (.*)$/m.exec(manualBlock("container").replaceAll("\\\n", " "))![1]!;
-  expect(command).toContain("-p 127.0.0.1:2379:2379");
-  const [, flags = ""] = command.split(`keelson:${version} `);
-  const options = started(flags.trim().split(/\s+/));
-  // The directory must be mounted, or deleting the token on the host would not revoke it.
-  expect(command).toContain(`/admin:${dirname(options.adminTokenFile!)}:ro`);
-  expect(options.listenClientEndpoints.map(({ url }) => url)).toEqual(["http://0.0.0.0:2379"]);
+test("the image listens only on loopback, unless it is told otherwise", () => {
+  const { listenClientEndpoints, listenPeerEndpoints } = started([]);
+  expect([...listenClientEndpoints, ...listenPeerEndpoints].map(({ url }) => url)).toEqual([
+    "http://localhost:2379",
+    "http://localhost:2380",
+  ]);
 });
 
 test("the manual's command builds the drop-in image for etcd", () => {

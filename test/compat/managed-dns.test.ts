@@ -25,7 +25,6 @@ function startMember(host: Host, files: string, flags: readonly string[]): Conta
     host,
     image,
     command: [...image.entrypoint, "--cluster-size=3", ...flags],
-    env: { ETCD_ADVERTISE_CLIENT_URLS: "" },
     mounts: [
       { source: volume, target: "/var/lib/keelson" },
       { source: files, target: "/files", readOnly: true },

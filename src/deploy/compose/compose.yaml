@@ -36,7 +36,7 @@ x-member: &member
     - --backup-recipient=${BACKUP_RECIPIENT:-}
     - --restore-identity-file=${RESTORE_IDENTITY:+/etc/keelson/secrets/shared/}${RESTORE_IDENTITY:-}
   environment:
-    # Unsets the image's defaults, which are for a single member.
+    # Images up to 0.8.0 set these for a single member. An upgrade and a rollback run such an image with this file.
     ETCD_LISTEN_CLIENT_URLS: ""
     ETCD_ADVERTISE_CLIENT_URLS: ""
     # Set this in .env before an upgrade, so that you can roll it back.

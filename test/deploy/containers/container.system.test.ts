@@ -22,7 +22,11 @@ isolatedTest(
     const server = new Container({
       host,
       image,
-      command: image.entrypoint,
+      command: [
+        ...image.entrypoint,
+        "--listen-client-urls=http://0.0.0.0:2379",
+        "--advertise-client-urls=http://server.test:2379",
+      ],
       mounts: [{ source: volume, target: "/var/lib/keelson" }],
       readOnlyRoot: true,
       restart: "always",
