@@ -1,10 +1,11 @@
-/** Sends requests without credentials to a member with TLS, and reports which of them it serves. */
+/** Sends requests without credentials to a member, and reports which of them it serves. */
 import { methods } from "../../src/api/methods";
+import { fetchMember } from "../../src/client/direct-fetch";
 import { actions, pages } from "../../src/console/pages";
 import { operations } from "../../src/rest/operations/all";
 import type { ClusterMember } from "./cluster";
 import { frame, GrpcClient } from "./grpc-client";
-import { ask, urlOf } from "./secure-cluster";
+import { urlOf } from "./secure-cluster";
 
 /** Field 1 is the key or name in most requests, and a request without one may be refused just for that. */
 const withKey = Buffer.from([0x0a, 1, 0x78]);
@@ -19,19 +20,27 @@ async function rpcIsServed(client: GrpcClient, path: string): Promise<boolean> {
   return replies.some((reply) => reply.status === "fulfilled" && reply.value.frames.length > 0);
 }
 
-async function httpIsServed(member: ClusterMember, route: string): Promise<boolean> {
+/** Resolves with `undefined` if the connection fails. */
+export function askAnonymously(url: string, path: string, init: RequestInit): Promise<Response | undefined> {
+  const signal = AbortSignal.timeout(10_000);
+  return fetchMember(url, path, { signal, ...init }, { insecureSkipVerify: true }).catch(() => undefined);
+}
+
+async function httpIsServed(url: string, route: string): Promise<boolean> {
   const [method, path] = route.split(" ") as [string, string];
   const body = path.startsWith("/v3") ? '{"key":"eA==","create_request":{"key":"eA=="}}' : null;
-  const init = { method, body, redirect: "manual", headers: { origin: urlOf(member) } } as const;
-  const answer = await ask(member, path, init).catch(() => undefined);
+  const init = { method, body, redirect: "manual", headers: { origin: url } } as const;
+  const answer = await askAnonymously(url, path, init);
   if (answer === undefined) return false;
   await answer.body?.cancel().catch(() => {});
   return answer.status < 400 && answer.headers.get("location")?.startsWith("/ui/login") !== true;
 }
 
+export const watchByWebSocket = (member: ClusterMember): Promise<string> => watchAt(urlOf(member));
+
 /** Resolves with the first message, or with "" if the connection ends without one. */
-export function watchByWebSocket(member: ClusterMember): Promise<string> {
-  const socket = new WebSocket(`wss://127.0.0.1:${member.clientPort}/v3/watch`, {
+export function watchAt(url: string): Promise<string> {
+  const socket = new WebSocket(`${url.replace("http", "ws")}/v3/watch`, {
     tls: { rejectUnauthorized: false },
   });
   return new Promise<string>((resolve) => {
@@ -42,18 +51,27 @@ export function watchByWebSocket(member: ClusterMember): Promise<string> {
 }
 
 /** `rpcs` are gRPC paths, and `routes` are "METHOD /path". A watch by WebSocket is always tried. */
-export async function servedOf(
+export async function servedAt(
+  url: string,
+  rpcs: readonly string[],
+  routes: readonly string[],
+): Promise<string[]> {
+  const client = new GrpcClient(url, { acceptsAnyServer: true });
+  const rpcResults = await Promise.all(rpcs.map((path) => rpcIsServed(client, path)));
+  client.close();
+  const served = rpcs.filter((_, at) => rpcResults[at]);
+  for (const route of routes) if (await httpIsServed(url, route)) served.push(route);
+  if ((await watchAt(url)).includes('"result"')) served.push("WebSocket");
+  return served;
+}
+
+/** The same for a member with TLS on loopback. */
+export function servedOf(
   member: ClusterMember,
   rpcs: readonly string[],
   routes: readonly string[],
 ): Promise<string[]> {
-  const client = new GrpcClient(urlOf(member), { acceptsAnyServer: true });
-  const rpcResults = await Promise.all(rpcs.map((path) => rpcIsServed(client, path)));
-  client.close();
-  const served = rpcs.filter((_, at) => rpcResults[at]);
-  for (const route of routes) if (await httpIsServed(member, route)) served.push(route);
-  if ((await watchByWebSocket(member)).includes('"result"')) served.push("WebSocket");
-  return served;
+  return servedAt(urlOf(member), rpcs, routes);
 }
 
 const filled = (path: string): string => path.replaceAll(/\{\w+\}|:\w+|\*/g, "1");
@@ -71,19 +89,23 @@ export const allRoutes = [
   ...["/health", "/livez", "/readyz"].map((path) => `GET ${path}`),
 ];
 
+export const sampleRpcs = ["KV/Put", "Watch/Watch", "Maintenance/Status"].map(
+  (name) => `/etcdserverpb.${name}`,
+);
+export const sampleRoutes = ["POST /v3/kv/range", "PUT /api/v1/kv/x", "GET /api/v1/overview", "GET /ui/keys"];
+
 /** Runs `work`, and meanwhile sends one request of each API after another. Resolves with those that were served. */
 export async function servedDuring(
   members: readonly ClusterMember[],
   work: () => Promise<unknown>,
 ): Promise<string[]> {
-  const rpcs = ["KV/Put", "Watch/Watch", "Maintenance/Status"].map((name) => `/etcdserverpb.${name}`);
-  const routes = ["POST /v3/kv/range", "PUT /api/v1/kv/x", "GET /api/v1/overview", "GET /ui/keys"];
   const served = new Set<string>();
   const state = { isDone: false };
   const strangers = members.map(async (member) => {
     for (let isLast = false; !isLast; await Bun.sleep(100)) {
       isLast = state.isDone;
-      if (member.running) for (const request of await servedOf(member, rpcs, routes)) served.add(request);
+      if (member.running)
+        for (const request of await servedOf(member, sampleRpcs, sampleRoutes)) served.add(request);
     }
   });
   await work().finally(() => (state.isDone = true));

@@ -52,7 +52,8 @@ interface Running {
 export class Project {
   readonly running = new Map<string, Running>();
   readonly #image = keelsonImage();
-  readonly #state = scratchDir("compose");
+  /** Has the volumes and the logs. */
+  readonly state = scratchDir("compose");
 
   constructor(
     private readonly directory: string,
@@ -92,12 +93,12 @@ export class Project {
   }
 
   removeVolume(name: string): void {
-    rmSync(join(this.#state, name), { recursive: true });
+    rmSync(join(this.state, name), { recursive: true });
   }
 
   /** A new volume belongs to root, unless the image has given its mount point to its user. */
   #volume(name: string, target: string): string {
-    const path = join(this.#state, name);
+    const path = join(this.state, name);
     if (existsSync(path)) return path;
     mkdirSync(path);
     const dockerfile = readFileSync(join(repositoryDir, "Dockerfile"), "utf8");
@@ -129,7 +130,7 @@ export class Project {
       mounts,
       readOnlyRoot: service.read_only ?? false,
       restart: ["always", "unless-stopped"].includes(service.restart) ? "always" : "never",
-      logFile: join(this.#state, `${name}.log`),
+      logFile: join(this.state, `${name}.log`),
     });
     const forwarders = service.ports.map(({ host_ip: address, published, target }) =>
       createServer((client) => {

@@ -7,15 +7,16 @@ import { scratchDir } from "../../tools/server";
 import { startNetwork } from "../containers/network";
 import { Machine } from "./machine";
 
-export async function startMachines() {
+export async function startMachines(path = manualPath()) {
   const addresses: Record<string, string | string[]> = {};
   const network = await startNetwork({ addresses, services: {} });
-  const [homes, path] = [scratchDir("homes"), manualPath()];
+  const homes = scratchDir("homes");
   const hosts = join(homes, "hosts");
   writeFileSync(hosts, "127.0.0.1 localhost\n");
   runToEnd([which("mount")!, "--bind", hosts, "/etc/hosts"]);
   return {
     addresses,
+    bridge: network,
     path,
     async add(hostname: string, isInDns = true): Promise<Machine> {
       const host = await network.addHost({ hostname });
