@@ -29,13 +29,13 @@ x-member: &member
     - --listen-metrics-urls=http://0.0.0.0:2381
     # If all data volumes are lost, the members wait until you run: RESTORE_FROM=/var/backups/keelson docker compose up -d
     - --restore-from=${RESTORE_FROM:-}
-    # Encryption at rest. Set these in .env. Keys are file names in secrets/shared/; a KMS socket must be mounted.
-    - --encryption-key-file=${ENCRYPTION_KEY:+/etc/keelson/secrets/shared/}${ENCRYPTION_KEY:-}
-    - --encryption-old-key-file=${ENCRYPTION_OLD_KEY:+/etc/keelson/secrets/shared/}${ENCRYPTION_OLD_KEY:-}
-    - --encryption-kms-endpoint=${ENCRYPTION_KMS_ENDPOINT:-}
-    - --backup-recipient=${BACKUP_RECIPIENT:-}
-    - --restore-identity-file=${RESTORE_IDENTITY:+/etc/keelson/secrets/shared/}${RESTORE_IDENTITY:-}
   environment:
+    # Encryption at rest. Set these in .env. Keys are file names in secrets/shared/; a KMS socket must be mounted.
+    KEELSON_ENCRYPTION_KEY_FILE: ${ENCRYPTION_KEY:+/etc/keelson/secrets/shared/}${ENCRYPTION_KEY:-}
+    KEELSON_ENCRYPTION_OLD_KEY_FILE: ${ENCRYPTION_OLD_KEY:+/etc/keelson/secrets/shared/}${ENCRYPTION_OLD_KEY:-}
+    KEELSON_ENCRYPTION_KMS_ENDPOINT: ${ENCRYPTION_KMS_ENDPOINT:-}
+    KEELSON_BACKUP_RECIPIENT: ${BACKUP_RECIPIENT:-}
+    KEELSON_RESTORE_IDENTITY_FILE: ${RESTORE_IDENTITY:+/etc/keelson/secrets/shared/}${RESTORE_IDENTITY:-}
     # Images up to 0.8.0 set these for a single member. An upgrade and a rollback run such an image with this file.
     ETCD_LISTEN_CLIENT_URLS: ""
     ETCD_ADVERTISE_CLIENT_URLS: ""
