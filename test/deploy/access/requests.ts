@@ -79,15 +79,19 @@ export function listeningPorts({ pid }: Host): number[] {
   return [...new Set(ports)];
 }
 
-/** A port that checks no credentials refuses this introduction only because of its cluster id. */
-async function acceptsPeers(url: string): Promise<boolean> {
-  const ids = ["cluster", "from", "to", "incarnation"].map((name): [string, string] => [
-    `keelson-${name}`,
-    "1",
-  ]);
+export const peerPort = "the peer port";
+/** It shows the member's own URLs. It accepts only other members, so there is nobody to pose as. */
+export const lonePeerPort = "the peer port of a single member";
+
+/** Undefined if `url` is not a peer port, or requires credentials. */
+async function openPeerPortAt(url: string): Promise<string | undefined> {
+  const list = await askAnonymously(url, "/members", {});
+  if (list?.ok === true) return ((await list.json()) as unknown[]).length === 1 ? lonePeerPort : peerPort;
+  // A member compares the cluster id of a handshake only after it has checked the credentials.
+  const ids = ["cluster", "from", "to", "incarnation"].map((name) => [`keelson-${name}`, "1"]);
   const headers = [...ids, ["keelson-protocol", "1-999"], ["keelson-version", "test"]];
-  const answer = await askAnonymously(url, offerPath, { headers });
-  return (await answer?.text().catch(() => ""))?.includes("wrong-cluster") === true;
+  const refusal = await askAnonymously(url, offerPath, { headers });
+  return (await refusal?.text())?.includes("wrong-cluster") === true ? peerPort : undefined;
 }
 
 /** Resolves with the requests that were served, with or without TLS, except the public ones. */
@@ -97,8 +101,9 @@ export async function servedOn(address: string, ports: readonly number[], extent
     // Hundreds of failed handshakes would cost most of the test's time, and prove no more than a few.
     const isWorthAll = extent === "all" && (await askAnonymously(url, "/version", {})) !== undefined;
     const [rpcs, routes] = isWorthAll ? [allRpcs, allRoutes] : [sampleRpcs, sampleRoutes];
-    if (await acceptsPeers(url)) served.add("peer handshake");
-    for (const request of await servedAt(url, rpcs, [...routes, "GET /members"]))
+    const openPeerPort = await openPeerPortAt(url);
+    if (openPeerPort !== undefined) served.add(openPeerPort);
+    for (const request of await servedAt(url, rpcs, routes))
       if (await givesAccess(url, request)) served.add(request);
   }
   return [...served].toSorted();

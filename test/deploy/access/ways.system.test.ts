@@ -7,6 +7,7 @@ import { composeTool } from "../../tools/deploy-tools";
 import { etcdTool } from "../../tools/etcd";
 import { ensureDebianProgram, which } from "../../tools/install";
 import { apiServerTool, controllerManagerTool, helmTool } from "../../tools/kubernetes";
+import { isFullLevel } from "../../tools/level";
 import { manualPath } from "../../tools/manual";
 import { isolatedTest } from "../containers/isolation";
 import type { Host } from "../containers/network";
@@ -15,37 +16,54 @@ import { bareImage, chart, compose, manualContainer, systemd } from "./deployed-
 import { migration, refusedMigration, standby } from "./etcd-ways";
 import type { Installation } from "./installation";
 import { dataName, filesIn, leaksInFiles, leaksInTexts, ProcessList, secretsIn } from "./leaks";
-import { type Extent, listeningPorts, servedOn } from "./requests";
+import { type Extent, listeningPorts, lonePeerPort, peerPort, servedOn } from "./requests";
 import { demo, localCluster, npmStart, secureCluster } from "./terminal-ways";
 
-/** `path` is the PATH for the documented commands. */
-type Way = (path: string) => Promise<Installation>;
-
-const closedWays: Readonly<Record<string, Way>> = {
-  "the README's secure cluster": secureCluster,
-  "the cluster of init local": localCluster,
-  "the manual's container": manualContainer,
-  "the Compose project": compose,
-  "the chart": chart,
-  "the systemd service": systemd,
-  "a standby of an etcd with certificates": (path) => standby(path, "certificates"),
-  "a standby of an etcd with passwords": (path) => standby(path, "passwords"),
-  "a migration from an etcd with certificates": (path) => migration(path, "certificates"),
-  "a migration from an etcd with passwords": (path) => migration(path, "passwords"),
-};
-
-/** Open to local users on purpose, as etcd is without flags. In a container, only its own processes are local. */
-const locallyOpenWays: Readonly<Record<string, Way>> = {
-  "npm start": npmStart,
-  "the demo": demo,
-  "the image without flags": bareImage,
-  "a member without flags, into which a protected etcd is not migrated": refusedMigration,
-};
+interface Way {
+  readonly name: string;
+  /** `path` is the PATH for the documented commands. */
+  readonly prepare: (path: string) => Promise<Installation>;
+  /** What other local users can use on purpose. In a container, only its own processes are local. */
+  readonly openLocally?: readonly string[];
+  readonly isFullOnly?: boolean;
+}
 
 const clientPort = 2379;
 
-/** Expecting these of an open member proves that the test can detect access through each API. */
-const everyApi = [...sampleRpcs, ...sampleRoutes, "WebSocket", "GET /members", "peer handshake"].toSorted();
+/** Expecting these of an open member also proves that the test can detect access through each API. */
+const clientApis = [...sampleRpcs, ...sampleRoutes, "WebSocket"];
+const allOfOneMember = [...clientApis, lonePeerPort];
+
+const ways: readonly Way[] = [
+  // As etcd without flags, these are open to local users.
+  { name: "npm start", prepare: npmStart, openLocally: allOfOneMember },
+  { name: "the demo", prepare: demo, openLocally: [...clientApis, peerPort], isFullOnly: true },
+  { name: "the image without flags", prepare: bareImage, openLocally: allOfOneMember },
+  {
+    name: "a migration that a member without flags refuses",
+    prepare: refusedMigration,
+    openLocally: allOfOneMember,
+  },
+
+  { name: "the README's secure cluster", prepare: secureCluster },
+  { name: "the cluster of init local", prepare: localCluster, isFullOnly: true },
+  { name: "the manual's container", prepare: manualContainer },
+  { name: "the Compose project", prepare: compose },
+  { name: "the chart", prepare: chart, isFullOnly: true },
+  { name: "the systemd service", prepare: systemd },
+  ...(["certificates", "passwords"] as const).flatMap((login): Way[] => [
+    {
+      name: `a standby of an etcd with ${login}`,
+      prepare: (path) => standby(path, login),
+      openLocally: [lonePeerPort],
+    },
+    {
+      name: `a migration from an etcd with ${login}`,
+      prepare: (path) => migration(path, login),
+      isFullOnly: login === "certificates",
+    },
+  ]),
+];
 
 /** Starts Keelson, while another machine keeps trying. Resolves with the requests that were served. */
 async function servedWhileStarting(installation: Installation): Promise<string[]> {
@@ -70,13 +88,14 @@ async function servedLocally(host: Host, extent: Extent): Promise<string[]> {
   return (await child.stdout.json()) as string[];
 }
 
-async function check(way: Way, isLocallyOpen: boolean): Promise<void> {
+async function check({ prepare, openLocally = [] }: Way): Promise<void> {
+  const isLocallyOpen = clientApis.every((api) => openLocally.includes(api));
   process.umask(0o022);
   const processes = new ProcessList();
   const path = manualPath();
   // Anyone who works in a clone has Git.
   symlinkSync(which("git")!, join(path, "git"));
-  const installation = await way(processes.recording(path));
+  const installation = await prepare(processes.recording(path));
   try {
     const whileStarting = await servedWhileStarting(installation);
     const { directories } = installation;
@@ -95,7 +114,7 @@ async function check(way: Way, isLocallyOpen: boolean): Promise<void> {
     }).toEqual({
       whileStarting: [],
       toOtherMachines: [],
-      toLocalUsers: isLocallyOpen ? everyApi : [],
+      toLocalUsers: openLocally.toSorted(),
       leaks: [],
     });
     if (!isLocallyOpen) expect(secrets.size).toBePositive();
@@ -110,13 +129,10 @@ function installTools(): void {
   for (const tool of [etcdTool, composeTool, helmTool, apiServerTool, controllerManagerTool]) tool.ensure();
 }
 
-for (const [name, way] of Object.entries(closedWays))
+for (const way of ways.filter(({ isFullOnly }) => isFullLevel || isFullOnly !== true))
   isolatedTest(
     import.meta.path,
-    `closed to other machines and local users: ${name}`,
-    () => check(way, false),
+    `strangers get no access and no secrets: ${way.name}`,
+    () => check(way),
     installTools,
   );
-
-for (const [name, way] of Object.entries(locallyOpenWays))
-  isolatedTest(import.meta.path, `open only to local users: ${name}`, () => check(way, true), installTools);
