@@ -90,6 +90,10 @@ test("the image listens only on loopback, unless it is told otherwise", () => {
   ]);
 });
 
+test("the manual's container publishes its port only on loopback", () => {
+  expect(manualBlock("container").match(/ -p \S+/g)).toEqual([" -p 127.0.0.1:2379:2379"]);
+});
+
 test("the manual's command builds the drop-in image for etcd", () => {
   const stage = /--target (\S+)/.exec(manualBlock("etcd image"))![1]!;
   expect(stages.get(stage)).toContain('CMD ["/usr/local/bin/etcd"]');

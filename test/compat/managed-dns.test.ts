@@ -24,7 +24,7 @@ function startMember(host: Host, files: string, flags: readonly string[]): Conta
   return new Container({
     host,
     image,
-    command: [...image.entrypoint, "--cluster-size=3", ...flags],
+    command: [...image.entrypoint, "--cluster-size=3", "--listen-client-urls=http://0.0.0.0:2379", ...flags],
     mounts: [
       { source: volume, target: "/var/lib/keelson" },
       { source: files, target: "/files", readOnly: true },
