@@ -97,7 +97,7 @@ spec:
             - name: CLUSTER_SIZE
               valueFrom:
                 configMapKeyRef: { name: {{ $name }}, key: cluster-size }
-            {{- /* The image sets these three. Flags would override them with a warning at each start. */}}
+            {{- /* Images up to 0.8.0 set these three. Flags would override them with a warning at each start. */}}
             - name: ETCD_DATA_DIR
               value: /var/lib/keelson/data
             - name: ETCD_LISTEN_CLIENT_URLS
