@@ -46,8 +46,11 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
       const { showSettings } = await import("./command/check");
       const { refusalOfEmptyStart } = await import("./server/restore-from/empty-start-refusal");
       const { refusalOfRootPassword } = await import("./server/root-password");
+      const { refusalOfMasterKey } = await import("./server/key-ring");
       const refusal =
-        (await refusalOfRootPassword(parsed.options)) ?? (await refusalOfEmptyStart(parsed.options));
+        (await refusalOfMasterKey(parsed.options)) ??
+        (await refusalOfRootPassword(parsed.options)) ??
+        (await refusalOfEmptyStart(parsed.options));
       process.exitCode = showSettings({ ...parsed, refusal });
       break;
     }

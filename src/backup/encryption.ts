@@ -21,6 +21,16 @@ export function hasEncryptedFiles({ backup, segments }: RestorePlan): boolean {
   return backup.encryption !== undefined || segments.some((one) => one.encrypted);
 }
 
+/** For a restore into a member without a master key. Throws if the data was encrypted both at rest and in the backup. */
+export function refuseFirstUnencryptedCopy({ backup }: RestorePlan): void {
+  if (backup.encryption?.isEncryptedAtRest !== true) return;
+  throw new BackupError(
+    "invalid",
+    `backup ${backup.name} is from an encrypted data directory, but the new one would not be encrypted; ` +
+      'set --encryption-key-file to any master key, such as a new one from "keelson keygen FILE"',
+  );
+}
+
 /** Returns a view of `store` that has `identities` to decrypt its files, and `localKeys` to encrypt local copies. */
 export function withIdentities(
   store: Store,

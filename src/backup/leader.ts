@@ -23,6 +23,7 @@ export interface Leader {
   /** The end of the log when this member was last started with --force-new-cluster. */
   readonly forcedAtIndex: LogIndex | undefined;
   readonly rng: Rng;
+  readonly hasMasterKey?: boolean;
   readonly state: HashSource["state"] &
     Pick<
       StateMachine,

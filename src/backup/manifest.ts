@@ -59,6 +59,8 @@ const ManifestShape = Type.Object({
       hashkv: Type.Optional(Type.String()),
       /** The same for `tables`. */
       tables: Type.Optional(Type.String()),
+      /** Set if the data directory was encrypted too. Absent up to release 0.8.0. */
+      isEncryptedAtRest: Type.Optional(Type.Boolean()),
     }),
   ),
   /** How often the cluster's recipients had changed when the backup started. Absent before release 0.4.0. */

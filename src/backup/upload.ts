@@ -96,7 +96,14 @@ export async function uploadBackup(
     sha256,
     recipientChanges,
     ...(replacedRecipients.length > 0 && { replacedRecipients: [...replacedRecipients] }),
-    ...(recipients.length === 0 ? hashes : { encryption: await encryptionOf(recipients, hashes) }),
+    ...(recipients.length === 0
+      ? hashes
+      : {
+          encryption: {
+            ...(await encryptionOf(recipients, hashes)),
+            ...(leader.hasMasterKey && { isEncryptedAtRest: true }),
+          },
+        }),
   };
   await writeChecked(store, `${name}.json`, encodeManifest(backup));
   return backup;

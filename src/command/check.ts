@@ -120,9 +120,10 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
 function backupEncryptionWarnings(options: ServerOptions, setup: Setup | undefined): string[] {
   const problem = foundingProblem(options, setup?.backup);
   if (problem === undefined) return [];
-  const { joinEndpoints, initialClusterState, restoreFrom } = options;
-  const joins = joinEndpoints.length > 0 || initialClusterState === "existing";
-  if (!joins && restoreFrom === undefined && !hasData(options)) throw new Error(problem);
+  const { joinEndpoints, initialClusterState, restoreFrom, managed } = options;
+  const mayJoin =
+    joinEndpoints.length > 0 || initialClusterState === "existing" || (managed?.clusterSize ?? 1) > 1;
+  if (!mayJoin && restoreFrom === undefined && !hasData(options)) throw new Error(problem);
   return [`unless the cluster already has backup recipients, ${problem}`];
 }
 

@@ -78,6 +78,7 @@ export function readArguments(argv: readonly string[], allowsEmpty = false): Rea
       if (standsAlone(name)) value = "true";
       else if (i + 1 < argv.length) value = argv[++i]!;
       else throw new BadUsage(`${shownAs} requires a value`);
+      refuseFlagAsValue(shownAs, value);
     }
     const setting = gatherer.admit(name, { text: value, shownAs });
     if (name === "config-file") configFile = setting;
@@ -86,6 +87,13 @@ export function readArguments(argv: readonly string[], allowsEmpty = false): Rea
     else take(gatherer, name, setting);
   }
   return { ...gatherer.finish(), configFile, writeOut, wants };
+}
+
+/** With an unset variable, `--name $NAME --secure` would silently lose the second flag. */
+function refuseFlagAsValue(shownAs: string, value: string): void {
+  const name = /^--([^=]+)/.exec(value)?.[1];
+  if (name !== undefined && namesBehindDashes.includes(name))
+    throw new BadUsage(`${shownAs} requires a value, but is followed by --${name}`);
 }
 
 function hintBehind(previous: string | undefined, argument: string): string {

@@ -189,7 +189,14 @@ class ConfigReader {
           before.text,
           `${before.shownAs} is overridden by ${shownAs}; remove one of them`,
         );
-      this.#gatherer.take(name, { text: valueText(name, entry.value, document, shownAs), shownAs });
+      const text = valueText(name, entry.value, document, shownAs);
+      if (text === "" && !mayBeEmpty(name))
+        this.#gatherer.ignore(
+          name,
+          undefined,
+          `${shownAs} is empty, so it protects nothing; set a value, or remove the line`,
+        );
+      this.#gatherer.take(name, { text, shownAs });
       return;
     }
     const nearest = nearestName(shown.slice(shown.lastIndexOf(".") + 1), candidates);
@@ -206,17 +213,16 @@ class ConfigReader {
       (isScalar(value) && tagProblem(value.tag) !== undefined)
     )
       gatherer.ignore(name, undefined, `${shownAs} has no value; quote a value that starts with * or !`);
+    const fix = standsAlone(name) ? "set it to true or false" : "set one, or remove the line";
     if (this.file.isCommentedOut(value))
       gatherer.warnings.push(
         `${shownAs} is empty because # starts a comment; if # is part of the value, enclose the value in quotes`,
       );
     // An empty value may be intended as true, as on the command line, or may come from an unset template variable.
-    else if (standsAlone(name) || isOwnFlag(name)) {
-      const fix = standsAlone(name) ? "set it to true or false" : "set one, or remove the line";
+    else if (standsAlone(name) || isOwnFlag(name))
       gatherer.warnings.push(`${shownAs} has no value and is ignored; ${fix}`);
-      if (standsAlone(name) || !mayBeEmpty(name))
-        gatherer.ignore(name, undefined, `${shownAs} has no value, so it protects nothing; ${fix}`);
-    }
+    if (standsAlone(name) || !mayBeEmpty(name))
+      gatherer.ignore(name, undefined, `${shownAs} has no value, so it protects nothing; ${fix}`);
   }
 }
 

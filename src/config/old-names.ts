@@ -72,6 +72,8 @@ export const goneNames: ReadonlyMap<string, GoneName> = new Map<string, GoneName
     "next-cluster-version-compatible",
     { reason: "it applies only to mixed clusters of etcd 3.4 and 3.5", standsAlone: true },
   ],
+  // etcd ignores it, and with it all settings in the file, including those for TLS.
+  ["config", { reason: "use config-file", asks: () => true }],
   ["grpc-additional-server-options", { reason: "it applies only to embedded etcd" }],
   // etcd accepts `skip-client-san-verification` in both the client and the peer section, but uses it only for peers.
   [
@@ -82,7 +84,6 @@ export const goneNames: ReadonlyMap<string, GoneName> = new Map<string, GoneName
     "cluster-active-size",
     "cluster-remove-delay",
     "cluster-sync-interval",
-    "config",
     "force",
     "max-result-buffer",
     "max-retry-attempts",

@@ -89,8 +89,14 @@ const hints: ReadonlyMap<string, string> = new Map([
 
 function meantName(name: string, names: readonly string[]): string | undefined {
   if (hints.has(name)) return undefined;
-  // Other programs take a secret itself in such a variable.
-  return names.includes(`${name}-file`) ? `${name}-file` : nearestName(name, names);
+  // Other programs take a secret itself in such a variable. The nearest name would be a peer's setting for the others.
+  const variants = [
+    `${name}-file`,
+    `client-${name}`,
+    name.replace(/^client-/, ""),
+    name.replace(/^master-/, "encryption-"),
+  ];
+  return variants.find((one) => names.includes(one)) ?? nearestName(name, names);
 }
 
 /**
@@ -110,10 +116,20 @@ export function rootPasswordVariableIn(
 export function mergeFlagsOverVariables(fromFlags: Settings, fromVariables: Settings): Settings {
   const byFlag = new Map(fromVariables.byFlag);
   const warnings = [...fromFlags.warnings, ...fromVariables.warnings];
+  const ignored = [...fromFlags.ignored, ...fromVariables.ignored];
   for (const [name, setting] of fromFlags.byFlag) {
     const loser = byFlag.get(name);
-    if (loser !== undefined) warnings.push(`${loser.shownAs} is overridden by ${setting.shownAs}`);
+    if (loser !== undefined) {
+      const warning = `${loser.shownAs} is overridden by ${setting.shownAs}`;
+      warnings.push(warning);
+      if (setting.text === "")
+        ignored.push({
+          flag: name,
+          text: loser.text,
+          problem: `${warning}, which is empty; remove one of them`,
+        });
+    }
     byFlag.set(name, setting);
   }
-  return { byFlag, warnings, ignored: [...fromFlags.ignored, ...fromVariables.ignored] };
+  return { byFlag, warnings, ignored };
 }

@@ -11,6 +11,7 @@ import {
   unlink,
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { keepOutOfGit } from "../base/files/git-exclude";
 import { BackupError } from "./backup-error";
 import { parseFileName } from "./destination";
 import { chunkBytes, type FolderOperations } from "./folder-port";
@@ -63,6 +64,7 @@ export class FolderFiles implements FolderOperations {
     await this.#requireMounted();
     const made = create ? await mkdir(this.root, { recursive: true, mode: 0o700 }) : undefined;
     if (made !== undefined) {
+      keepOutOfGit(join(this.root, "/"), () => {});
       for (let folder = this.root; folder.length >= made.length; folder = dirname(folder))
         await syncFolder(dirname(folder));
     }

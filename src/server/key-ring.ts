@@ -8,9 +8,10 @@ import { systemClock } from "../base/system";
 import type { Disk } from "../base/ports";
 import { refuseSecretAsKey } from "../bootstrap/managed/secure-mode";
 import { hasOwnData } from "../bootstrap/previous-data";
+import { systemDisk } from "../storage/disk";
 import { KeyRing, type MasterKeys } from "../storage/encryption/key-ring";
 import { DecryptRefusedError, MasterKeyUnavailableError } from "../storage/encryption/master-key";
-import { openMasterKeys } from "../storage/encryption/open-ring";
+import { openKeyRingWith, openMasterKeys } from "../storage/encryption/open-ring";
 
 const retryFirstMs = 250;
 const retryLongestMs = 5_000;
@@ -22,6 +23,18 @@ export const waitingForKey = "waiting for the master key";
 /** Whether {@link openKeyRing} depends on another program, and so may take any time. */
 export function mayWaitForKey({ encryption: { key, oldKey } }: ServerOptions): boolean {
   return [key, oldKey].some((source) => source !== undefined && source.kind !== "file");
+}
+
+/** For `--check`: why the key files do not open the data directory. A command is not run, and a KMS is not called. */
+export async function refusalOfMasterKey(options: ServerOptions): Promise<string | undefined> {
+  if (mayWaitForKey(options)) return undefined;
+  try {
+    await openKeyRingWith(options.encryption, options.dataDirectory, systemDisk());
+  } catch (error) {
+    // Other errors may only mean that this user cannot read the directory.
+    if (error instanceof EncryptionKeyError) return error.message;
+  }
+  return undefined;
 }
 
 /**

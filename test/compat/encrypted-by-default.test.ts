@@ -11,7 +11,7 @@ import { untilCondition } from "../tools/conditions";
 import { newManagedCluster, newSecretFile, waitsWith } from "../tools/managed-cluster";
 import { commandOn } from "../tools/member-guard";
 import { ensureReleased } from "../tools/released";
-import { scratchDir } from "../tools/server";
+import { keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
 const key = `--encryption-key-file=${newSecretFile()}`;
@@ -77,6 +77,24 @@ test.each(Object.entries(sources))(
     expect(readFileSync(join(to, backup), "latin1")).toStartWith("age-encryption.org");
   },
 );
+
+test("--check tries the key files on the data directory, and lets a managed member join", async () => {
+  const member = await startEncrypted();
+  expect(await check(member, [key])).toMatchObject({ code: 0 });
+  for (const flags of [[], [`--encryption-key-file=${newSecretFile()}`]])
+    expect(await check(member, flags)).toEqual({ code: 2, output: expect.stringContaining("master key") });
+  const joining = [
+    key,
+    ...scheduleFlags(newFolder()),
+    "--peers=127.0.0.1:1,127.0.0.1:2,127.0.0.1:3",
+    `--data-dir=${newFolder()}`,
+  ];
+  const { exitCode, stderr } = Bun.spawnSync([...keelsonCommand(), ...joining, "--check"]);
+  expect([exitCode, stderr.toString()]).toEqual([
+    0,
+    expect.stringContaining("unless the cluster already has"),
+  ]);
+});
 
 test("a managed cluster does not form until the encryption of its backups is chosen", async () => {
   const managed = await newManagedCluster({

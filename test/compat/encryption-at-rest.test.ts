@@ -315,11 +315,27 @@ test("commands that read encrypted backups write no unencrypted copy, and warn i
       marks: [],
       errors: expect.stringMatching(/^[^\n]*warning: access that was removed[^\n]*\n$/),
     });
-    expect(restore()).toEqual({
-      marks: expect.arrayContaining([mark("key")]),
-      errors: expect.stringMatching(/warning: .* is encrypted, but .* is not.*--encryption-key-file/),
-    });
+    if (source === file)
+      expect(restore()).toEqual({
+        marks: expect.arrayContaining([mark("key")]),
+        errors: expect.stringMatching(/warning: .* is encrypted, but .* is not.*--encryption-key-file/),
+      });
   }
+});
+
+test("the backups of an encrypted data directory are not restored into an unencrypted one", () => {
+  const [directory, identityFile] = [join(root, "refused"), join(root, "identity")];
+  const urls = ["--listen-client-urls=http://127.0.0.1:0", "--listen-peer-urls=http://127.0.0.1:0"];
+  for (const words of [
+    ["snapshot", "restore", bucket, `--identity=${identityFile}`],
+    [`--restore-from=${bucket}`, `--restore-identity-file=${identityFile}`, ...urls],
+  ]) {
+    const { stderr } = Bun.spawnSync([...keelsonCommand(), ...words, `--data-dir=${directory}`], {
+      timeout: 20_000,
+    });
+    expect(stderr.toString()).toContain("the new one would not be encrypted; set --encryption-key-file");
+  }
+  expect(found(directory)).toEqual({});
 });
 
 test("a new member that restores from the backups is encrypted from the start", async () => {

@@ -44,9 +44,9 @@ test("the user's own files and the certificates beside secrets are staged", asyn
 
 test("snapshots, exports, backups and restored directories are not staged", async () => {
   const script = `keelson snapshot save a.db; keelson ctl snapshot save b.db; keelson export -o keys.ndjson
-    keelson snapshot restore a.db --data-dir new/restored
-    mkdir ../backups; keelson backup schedule set --when 1h --to $HOME/backups; keelson backup now
-    keelson snapshot fetch $HOME/backups c.db
+    keelson snapshot restore a.db --data-dir new/restored --wal-dir new/wal
+    keelson backup schedule set --when 1h --to $PWD/backups; keelson backup now
+    keelson snapshot fetch backups c.db
     ${isPrivate("a.db b.db c.db keys.ndjson new/restored")}`;
   expect(await stagedAfter(script)).toEqual([]);
 });

@@ -6,7 +6,7 @@ import { fromWorkingDirectory, isUrl } from "../../destination/destination";
 import { Catalog } from "../../backup/catalog";
 import { seriesEnds } from "../../backup/chain";
 import { Destinations } from "../../backup/destinations";
-import { hasEncryptedFiles, withIdentities } from "../../backup/encryption";
+import { hasEncryptedFiles, refuseFirstUnencryptedCopy, withIdentities } from "../../backup/encryption";
 import { restoreWithFallback } from "../../backup/fallback";
 import { fetchSnapshot } from "../../backup/fetch";
 import { listingJson, timeText } from "../../backup/json";
@@ -167,6 +167,7 @@ export async function restoreBackup(
   const { flags } = call;
   echoTime(call);
   const { plan, store } = await planOf(source, flags);
+  if (member.masterKeys?.key === undefined) refuseFirstUnencryptedCopy(plan);
   if (hasEncryptedFiles(plan)) warnIfUnencrypted(source, member, call.say);
   const catalog = new Catalog(store);
   const lastRecipients = await lastRecipientsAt(catalog, plan.backup.series);

@@ -121,6 +121,7 @@ export async function makeDataDirectory(
   besides: readonly string[] = [],
 ): Promise<Restored> {
   requireEmpty(member, besides);
+  if (member.walDirectory !== undefined) keepNewDirectoryOutOfGit(member.walDirectory, complain);
   return inNewDirectory(member.dataDirectory, async () => {
     const { dataDirectory, masterKeys = {} } = member;
     const ring = await openKeyRingWith(masterKeys, dataDirectory, systemDisk());

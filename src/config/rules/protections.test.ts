@@ -23,6 +23,9 @@ describe("a mistyped variable", () => {
   test.each([
     ["KEELSON_ENCRYPTION_KEYFILE", "KEELSON_ENCRYPTION_KEY_FILE"],
     ["KEELSON_ENCRYPTION_KEY", "KEELSON_ENCRYPTION_KEY_FILE"],
+    ["KEELSON_MASTER_KEY_FILE", "KEELSON_ENCRYPTION_KEY_FILE"],
+    ["ETCD_CLIENT_TRUSTED_CA_FILE", "ETCD_TRUSTED_CA_FILE"],
+    ["ETCD_CRL_FILE", "ETCD_CLIENT_CRL_FILE"],
     ["KEELSON_ADMIN_TOKEN", "KEELSON_ADMIN_TOKEN_FILE"],
     ["KEELSON_SECURED", "KEELSON_SECURE"],
     ["KEELSON_BACKUP_RECIPIENTS_FLIE", "KEELSON_BACKUP_RECIPIENTS_FILE"],
@@ -81,6 +84,8 @@ describe("beside a configuration file", () => {
 
 test.each([
   ["encryption-key-file:", "encryption-key-file in F:1 has no value"],
+  ["encryption-key-file: #key", "encryption-key-file in F:1 has no value"],
+  ["encryption-key-file: ''", "encryption-key-file in F:1 is empty"],
   [`${tlsFile}client-cert-auth:`, "set it to true or false"],
   [
     `${tlsFile}trusted-ca-file: a\nclient-cert-allowed-hostname: *.example`,
@@ -97,4 +102,13 @@ test.each([
 
 test("empty flags mean unset, as the Compose project passes them", () => {
   expect(outcome("--encryption-key-file= --encryption-kms-endpoint= --backup-recipient=")).toBe("starts");
+});
+
+test.each([
+  ["--encryption-key-file=", { KEELSON_ENCRYPTION_KEY_FILE: "key" }, "which is empty; remove one of them"],
+  ["--config settings.yaml", {}, "--config: use config-file"],
+  ["", { KEELSON_CONFIG: "settings.yaml" }, "KEELSON_CONFIG: use config-file"],
+  ["--name --secure", {}, "--name requires a value, but is followed by --secure"],
+])("%s %j would drop a setting, and is refused", (line, environment, text) => {
+  expect(outcome(line, environment)).toContain(text);
 });

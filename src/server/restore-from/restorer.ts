@@ -3,7 +3,7 @@ import { endOf } from "../../backup/restore-plan";
 import { pause } from "../../destination/ask-again";
 import { BackupError, isDamage, type RestoreFlag } from "../../destination/backup-error";
 import { Catalog } from "../../backup/catalog";
-import { hasEncryptedFiles } from "../../backup/encryption";
+import { hasEncryptedFiles, refuseFirstUnencryptedCopy } from "../../backup/encryption";
 import type { RestoreSource, S3Settings } from "../../destination/options";
 import { planRecovery, type Recovery, type Trial } from "../../backup/recovery";
 import { revisionAbove, writeRestoreMark } from "../../backup/revision-bump";
@@ -78,6 +78,7 @@ export class Restorer implements RestoreHook {
     const newest = await planRecovery(this.#catalog, this.from).catch(throwWithServerFlags);
     const recovery = (this.#begun = this.#mayContinue(newest) ? this.#begun! : newest);
     const { plan, ancestors, lastRecipients, marks } = recovery;
+    if (!this.options.keyRing?.hasMasterKey) refuseFirstUnencryptedCopy(plan);
     const needsNewest = !this.#isTest && (this.from.backup ?? this.from.revision) === undefined;
     const { point, time, warnings, standbyUntilMs } = await this.#inWorker<Trial>(
       { kind: "try", plan, needsNewest, declared: this.options.declared },

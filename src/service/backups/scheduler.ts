@@ -332,6 +332,7 @@ export class Scheduler {
         return pin();
       },
       recipients: () => storedRecipients(state.namedRecords),
+      hasMasterKey: member.storage.encryption.hasMasterKey,
       recipientChanges: () => storedRecipientChanges(state.namedRecords),
       inheritRecipients: (last, isTrusted) => this.#inheritRecipients(last, isTrusted),
       rememberReplaced: (checksums) => this.#rememberReplaced(checksums),
