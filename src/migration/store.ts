@@ -11,7 +11,7 @@ import {
   wasRefused,
 } from "../client/grpc-client";
 import { isSecure } from "../client/server-address";
-import { messageOf } from "../base/errors";
+import { messageOf, refuse } from "../base/errors";
 import { hexId } from "../base/ids";
 import { freezeMemberId } from "../base/domain/migration-freeze";
 import {
@@ -101,7 +101,10 @@ export class Store extends ClusterReader {
   failure(error: unknown): unknown {
     if (this.signal.aborted) return this.signal.reason;
     if (error instanceof CallFailed) return error;
-    return new CallFailed(`${this.flag}: ${messageOf(error)}${this.#adviceOn(error)}`, { cause: error });
+    // The command cannot send a standby's admin token, and would be refused with it too.
+    const shown =
+      this.flag === "--to" && wasRefused(error, "standbyClosed") ? refuse("standbyWouldOpen") : error;
+    return new CallFailed(`${this.flag}: ${messageOf(shown)}${this.#adviceOn(error)}`, { cause: error });
   }
 
   #adviceOn(error: unknown): string {

@@ -176,7 +176,7 @@ test("a password does not replace the certificate that the source requires too",
   expect(await keelson(stage, "ctl", "get", "--prefix", "/", ...flags).output()).toContain("hunter2");
 
   const login = `--to-user=root:${root.password}`;
-  expect(await source.migrate(`--to=${standby.url}`, login).refusal()).toContain(closed);
+  expect(await source.migrate(`--to=${standby.url}`, login).refusal()).toContain(wouldOpen);
   const target = await stage.own(startKeelson());
   expect(await source.migrate(`--to=${target.url}`, login).refusal()).toContain(
     "requires a client certificate",

@@ -13,6 +13,7 @@ import {
   rootFlags,
   rootHeaders,
   startStandby,
+  tokenHeaders,
   untilCaughtUp,
   untilWithdrawn,
 } from "./support";
@@ -50,7 +51,7 @@ test.concurrent.each(etcdReleases.filter(([release]) => ["3.4", "3.7"].includes(
 
     // The first copy does not fit through the link.
     await untilDownloadIsJudged();
-    await untilCondition(standby.url, "standby", "abandoned to protect the source");
+    await untilCondition(standby.url, "standby", "abandoned to protect the source", tokenHeaders(standby));
     link.limit(Infinity);
     await untilCaughtUp(standby, 2 * patienceMs);
     link.limit(fourMbitPerSecond);

@@ -1,6 +1,6 @@
 /** What the tests of standby clusters share. */
 import { expect } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { GrpcClient } from "../../../src/client/grpc-client";
 import { allKeys } from "../../../src/migration/cluster-reader";
@@ -36,6 +36,11 @@ export function fileWith(text: string): string {
 
 export const root = { name: "root", password: "secret" };
 export const rootHeaders = { authorization: `Basic ${btoa(`${root.name}:${root.password}`)}` };
+
+/** With the standby's own admin token, which also works before the first copy has brought the source's users. */
+export function tokenHeaders({ dataDir }: Server) {
+  return { authorization: `Bearer ${readFileSync(join(dataDir, "admin-token"), "utf8").trim()}` };
+}
 
 export function rootFlags(passwordFile = fileWith(root.password)): string[] {
   return [`--standby-user=${root.name}`, `--standby-password-file=${passwordFile}`];
