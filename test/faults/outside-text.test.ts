@@ -118,7 +118,7 @@ test("a running member shows outside text to root, but neither to strangers nor 
         rules: [{ subject: "alice", user: "web" }],
       },
     ],
-    backup: { schedule: "hourly", to: [join(folder, "backups")] },
+    backup: { schedule: "hourly", to: [join(folder, "backups")], recipients: [] },
   };
   writeFileSync(setupFile, JSON.stringify(setup));
   const [port, tlsPort, metricsPort] = (await freePorts(3)) as [number, number, number];
