@@ -10,6 +10,7 @@ import type { Identity } from "../../tools/grpc-client";
 import { Kms } from "./outside/kms";
 import { SecretStore } from "./outside/secret-store";
 import type { Outside } from "./outside/trouble";
+import { newSecretFile } from "../../tools/managed-cluster";
 
 export const masterKeyKinds = ["file", "command", "kms"] as const;
 export type MasterKeyKind = (typeof masterKeyKinds)[number];
@@ -32,6 +33,9 @@ const sides = ["client", "peer"] as const;
 type Authorities = Record<(typeof sides)[number], TestCa>;
 
 export const newSecret = (): string => randomBytes(32).toString("hex");
+
+/** A master key for a copy of the cluster. Its backups cannot be restored without one. */
+export const newKeyFlag = (): string => `--encryption-key-file=${newSecretFile()}`;
 
 export class Secrets {
   masterKey: MasterKey | undefined;

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { scratchDir, startKeelson } from "../../../tools/server";
 import { operatorPrefix } from "../epoch";
 import type { Action } from "../world";
+import { newKeyFlag } from "../secrets";
 
 export const recoverFromFormerDestination: Action = {
   isCalm: true,
@@ -27,6 +28,7 @@ export const recoverFromFormerDestination: Action = {
       `--restore-from=${former}`,
       `--restore-identity-file=${keys[0]!.file}`,
       `--restore-series=${series}`,
+      newKeyFlag(),
       ...destinations.flags(),
     ];
     const recover = (...more: string[]) =>

@@ -5,6 +5,7 @@ import { decodeManifest } from "../../../../src/backup/manifest";
 import type { ClusterMember } from "../../../tools/cluster";
 import { scratchDir, startKeelson } from "../../../tools/server";
 import type { Action, World } from "../world";
+import { newKeyFlag } from "../secrets";
 
 const manifestsIn = (folder: string) => readdirSync(folder).filter((name) => /^\d.*\.json$/.test(name));
 const seriesOf = (name: string) => name.split("-")[1]!;
@@ -27,7 +28,7 @@ async function restartWith(
 async function runOther({ journal }: World, folder: string, flags: readonly string[], waitMs = 90_000) {
   const known = new Set(manifestsIn(folder).map(seriesOf));
   const written = () => manifestsIn(folder).find((name) => !known.has(seriesOf(name)));
-  const server = await startKeelson({ flags, readyTimeoutMs: 60_000 });
+  const server = await startKeelson({ flags: [...flags, newKeyFlag()], readyTimeoutMs: 60_000 });
   await journal.linger(waitMs, () => written() !== undefined).finally(() => server.kill());
   const name = written();
   return name === undefined ? undefined : decodeManifest(name, readFileSync(join(folder, name)));

@@ -8,6 +8,7 @@ import { decodeCommand } from "../../../../src/member/requests/command-codec";
 import type { Command } from "../../../../src/proto/gen/keelson/command_pb";
 import type { DestinationJson } from "../schedule";
 import type { World } from "../world";
+import { newKeyFlag } from "../secrets";
 
 /**
  * Recording the new backup advances `record_version`, and each restore writes its own `lineage`, `row-form` and
@@ -87,8 +88,9 @@ export class LongReplay {
     const { operator, secrets } = this.world;
     const source = join(this.#work, folder);
     const flags = [`--data-dir=${source}-data`, "--bump-revision=0", `--identity=${secrets.identitiesFile}`];
-    let result = await operator.keelson("snapshot", "restore", source, ...flags);
-    if (result.code === 0) result = await operator.keelson("sql", `${source}-data`, "-w", "json", query);
+    const key = newKeyFlag();
+    let result = await operator.keelson("snapshot", "restore", source, key, ...flags);
+    if (result.code === 0) result = await operator.keelson("sql", `${source}-data`, key, "-w", "json", query);
     if (result.code !== 0) throw new Error(`cannot restore ${source}: ${result.stderr.trim()}`);
     const rows = JSON.parse(result.stdout) as { name: string; value: unknown }[];
     return new Map(rows.map(({ name, value }) => [name, String(value)]));

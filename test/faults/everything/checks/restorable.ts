@@ -11,6 +11,7 @@ import type { Journal } from "../journal";
 import type { Operator } from "../operator";
 import { type DestinationJson, healthyIn, type Schedule } from "../schedule";
 import { differenceAt, type StoredKey } from "./states";
+import { newKeyFlag } from "../secrets";
 
 interface Restored {
   readonly destination: string;
@@ -88,6 +89,7 @@ export class Restorable {
     }
     const identity = keys.length === 0 ? [] : [`--identity=${pick(this.rng, keys).file}`];
     journal.note(`test restore in ${work}: ${JSON.stringify(claim)} ${identity.join()}`);
+    const key = newKeyFlag();
     let result = await this.operator.keelson(
       "snapshot",
       "restore",
@@ -95,9 +97,10 @@ export class Restorable {
       `--series=${series}`,
       `--data-dir=${dataDir}`,
       "--bump-revision=0",
+      key,
       ...identity,
     );
-    if (result.code === 0) result = await this.operator.keelson("sql", dataDir, "-w", "json", query);
+    if (result.code === 0) result = await this.operator.keelson("sql", dataDir, key, "-w", "json", query);
     if (result.code !== 0)
       return journal.check("healthy backups restore", [
         `${destination} is healthy, but: ${result.stderr.trim()}`,
