@@ -1,6 +1,7 @@
 /** Keeps the current backups and all of the later log, which retention would remove, and compares their restore with the cluster. */
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { decodeManifest, encodeManifest } from "../../../../src/backup/manifest";
 import { decodeSegment, parseSegmentName } from "../../../../src/backup/segment";
 import { readIdentityFile } from "../../../../src/base/crypto/age/keys";
 import { decryptBytes } from "../../../../src/base/crypto/age/stream";
@@ -8,7 +9,6 @@ import { decodeCommand } from "../../../../src/member/requests/command-codec";
 import type { Command } from "../../../../src/proto/gen/keelson/command_pb";
 import type { DestinationJson } from "../schedule";
 import type { World } from "../world";
-import { newKeyFlag } from "../secrets";
 
 /**
  * Recording the new backup advances `record_version`, and each restore writes its own `lineage`, `row-form` and
@@ -21,6 +21,13 @@ const query = `SELECT 'key ' || key AS name,
   UNION ALL SELECT 'revisions', json_array(revision, compacted_revision) FROM store
   UNION ALL SELECT name, value FROM settings WHERE name NOT IN ('record_version', 'lineage', 'row-form')
     AND name NOT LIKE '~writers:%' AND name NOT LIKE '~dictionary:%'`;
+
+/** Encrypted rows could not be compared, so the copied manifest must not demand a master key for its restore. */
+function withoutMasterKey(name: string, manifest: Buffer): Buffer {
+  const backup = decodeManifest(name, manifest);
+  delete backup.encryption?.isEncryptedAtRest;
+  return encodeManifest(backup);
+}
 
 export class LongReplay {
   /** What has been archived since this object was created. */
@@ -77,7 +84,7 @@ export class LongReplay {
       if (bytes === undefined) continue;
       const path = join(this.#work, folder, name);
       mkdirSync(dirname(path), { recursive: true });
-      writeFileSync(path, bytes);
+      writeFileSync(path, /^\d.*\.json$/.test(name) ? withoutMasterKey(name, bytes) : bytes);
       this.#copied.add(name);
       files.set(name, bytes);
     }
@@ -88,9 +95,8 @@ export class LongReplay {
     const { operator, secrets } = this.world;
     const source = join(this.#work, folder);
     const flags = [`--data-dir=${source}-data`, "--bump-revision=0", `--identity=${secrets.identitiesFile}`];
-    const key = newKeyFlag();
-    let result = await operator.keelson("snapshot", "restore", source, key, ...flags);
-    if (result.code === 0) result = await operator.keelson("sql", `${source}-data`, key, "-w", "json", query);
+    let result = await operator.keelson("snapshot", "restore", source, ...flags);
+    if (result.code === 0) result = await operator.keelson("sql", `${source}-data`, "-w", "json", query);
     if (result.code !== 0) throw new Error(`cannot restore ${source}: ${result.stderr.trim()}`);
     const rows = JSON.parse(result.stdout) as { name: string; value: unknown }[];
     return new Map(rows.map(({ name, value }) => [name, String(value)]));
