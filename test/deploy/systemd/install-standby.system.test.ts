@@ -17,8 +17,12 @@ isolatedTest(
     await using site = await startSite();
     const machine = await site.add("db-1");
     const url = "https://db-1:2479";
-    const flags = `--standby-of ${url} --standby-cacert certs/ca.crt --standby-cert certs/client.crt --standby-key certs/client.key --standby-user root --standby-password-file password`;
-    await machine.run("keelson certs db-1; echo old > password");
+    // With --standby-cert, the source's passwords work only over TLS.
+    const own = "https://127.0.0.1:2379";
+    const flags = `--cert-file /srv/own/db-1/server.crt --key-file /srv/own/db-1/server.key --listen-client-urls ${own} --advertise-client-urls ${own} --standby-of ${url} --standby-cacert certs/ca.crt --standby-cert certs/client.crt --standby-key certs/client.key --standby-user root --standby-password-file password`;
+    await machine.run(
+      "keelson certs db-1; echo old > password; keelson certs db-1 --dir /srv/own; chmod -R a+rX /srv/own",
+    );
     await expectRefusal(machine, `${forced} -- ${flags.replace("client.key", "typo.key")}`, "ENOENT");
     expect(await machine.run(`${forced} -- ${flags}`)).toContain(ready);
 
@@ -34,6 +38,7 @@ isolatedTest(
       --cert-file certs/db-1/server.crt --key-file certs/db-1/server.key --trusted-ca-file certs/ca.crt`);
     await machine.run("export ETCDCTL_USER=root:new");
     await machine.untilSucceeds(`keelson ctl --endpoints ${url} --certs-dir certs put greeting hello`);
+    await machine.run(`export ETCDCTL_ENDPOINTS=${own} ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true`);
     await machine.untilSucceeds(hasValue("hello"));
 
     await machine.run(`kill $!; wait $! || true; keelson migrate --release -y
