@@ -42,7 +42,7 @@ export class Admission {
     return this.callers.enabled ? this.callers.settle(credentials) : undefined;
   }
 
-  /** Returns the caller that these credentials identify. While authentication is off, only a standby's token counts. */
+  /** Identifies the caller. While authentication is off, all tokens except a standby's admin token are ignored. */
   callerOf(credentials: Credentials, from?: Pick<Call, "remote">): Caller {
     const { token, certificate } = credentials;
     const admin = token === undefined ? undefined : this.member.standbyAdminOf?.(token);

@@ -216,7 +216,7 @@ export const refusals = {
     "keelson: password logins are suspended until this standby has copied its source's passwords; use a certificate, or retry later. If the source has been unreachable for 30 s, log in as root over loopback",
   ),
   standbyClosed: failedPrecondition(
-    "keelson: the source of this standby requires credentials, so the standby requires a client certificate or its admin token; pass the token's file as --token-file, by default admin-token in the data directory",
+    "keelson: the source of this standby requires credentials; use a client certificate, or pass the standby's admin token with --token-file (default location: DATA_DIR/admin-token)",
   ),
   standbyWouldOpen: failedPrecondition(
     "keelson: a promotion would make this standby easier to read than its source; restart it with only https client URLs, --cert-file, --key-file, --trusted-ca-file and --client-cert-auth. If the source has no users, enabling authentication on the standby also suffices",

@@ -10,7 +10,7 @@ export const missingKeyProblem =
   "the voting members encrypt their data, but this member has no master key and would store it unencrypted; " +
   "set --encryption-key-file, --encryption-key-command or --encryption-kms-endpoint";
 
-/** Only an old key is how an operator disables encryption. */
+/** A member with only an old key is being decrypted on purpose, so it does not count as lacking a key. */
 export const lacksMasterKey = (sources?: MasterKeySources): boolean =>
   (sources?.key ?? sources?.oldKey) === undefined;
 

@@ -116,7 +116,7 @@ function checkFiles(options: ServerOptions, environment: Environment): Problems 
   }
 }
 
-/** Throws if the member would create a cluster. An existing one may have the recipients, which only a start can tell. */
+/** Throws for a new cluster. Otherwise only warns, because an existing cluster may already have recipients. */
 function backupEncryptionWarnings(options: ServerOptions, setup: Setup | undefined): string[] {
   const problem = foundingProblem(options, setup?.backup);
   if (problem === undefined) return [];

@@ -122,7 +122,7 @@ class ConfigReader {
 
   read(): Settings {
     const { document, lostValues, joinedValues } = this.file;
-    // Lost values only cause warnings, unless they were meant to protect something, because releases have accepted them.
+    // Earlier releases accepted lost values, so they only cause warnings. `rules/protections.ts` refuses security settings.
     for (const message of [...lostValues, ...joinedValues]) this.#gatherer.warnings.push(message);
     const entries = document === undefined ? [] : this.#entries(document.contents, document, "");
     for (const entry of entries) {

@@ -89,7 +89,7 @@ const hints: ReadonlyMap<string, string> = new Map([
 
 function meantName(name: string, names: readonly string[]): string | undefined {
   if (hints.has(name)) return undefined;
-  // Other programs take a secret itself in such a variable. The nearest name would be a peer's setting for the others.
+  // Try common naming mistakes first, because edit distance would match them to an unrelated peer setting.
   const variants = [
     `${name}-file`,
     `client-${name}`,

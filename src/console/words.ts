@@ -104,7 +104,7 @@ export interface NewMemberAddress {
   readonly peerUrl: string;
 }
 
-/** This member's URLs for a new one. It inherits the TLS flags, which require an https URL, so those come first. */
+/** The URLs on which a new member's are modelled. Prefers https, because the new member inherits the TLS flags. */
 export function modelUrlsOf(view: ClusterView, fallback: string): NewMemberAddress {
   const { clientUrls = [], peerUrls = [] } = view.members.find(({ id }) => id === view.self) ?? {};
   return {

@@ -101,7 +101,7 @@ export class Store extends ClusterReader {
   failure(error: unknown): unknown {
     if (this.signal.aborted) return this.signal.reason;
     if (error instanceof CallFailed) return error;
-    // The command cannot send a standby's admin token, and would be refused with it too.
+    // `standbyClosed` advises passing the admin token, which does not permit a promotion.
     const shown =
       this.flag === "--to" && wasRefused(error, "standbyClosed") ? refuse("standbyWouldOpen") : error;
     return new CallFailed(`${this.flag}: ${messageOf(shown)}${this.#adviceOn(error)}`, { cause: error });

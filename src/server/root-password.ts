@@ -23,7 +23,7 @@ function possibleRefusal(options: ServerOptions): string | undefined {
   );
 }
 
-/** Undefined also if a setup file will enable authentication. The check of the files reports an invalid one. */
+/** Like {@link possibleRefusal}, but undefined if the setup file enables authentication or is invalid. */
 function refusalBeforeSetup(options: ServerOptions): string | undefined {
   const refusal = possibleRefusal(options);
   if (refusal === undefined || options.applyFile === undefined) return refusal;

@@ -65,7 +65,7 @@ export async function servedAt(
   return served;
 }
 
-/** The same for a member with TLS on loopback. */
+/** Reports which anonymous requests a member with TLS serves on loopback. */
 export function servedOf(
   member: ClusterMember,
   rpcs: readonly string[],

@@ -15,7 +15,7 @@ export function keepOutOfGit(path: string, say: Say): void {
   if (!ancestorsOf(join(realpathSync(directory), "_")).some((one) => existsSync(join(one, ".git")))) return;
   const git = (...words: string[]) => attempt(() => Bun.spawnSync(["git", "-C", directory, ...words]));
   const name = relative(directory, path) + (path.endsWith("/") ? "/" : "");
-  // Otherwise it is ignored already, Git is not installed, or Git distrusts the repository, as that of another user.
+  // Exit code 1 means "not ignored". Skip the rest: already ignored, no Git installed, or another user's repository.
   if (git("check-ignore", "--quiet", "--no-index", `./${name}`)?.exitCode !== 1) return;
   try {
     const found = git("rev-parse", "--git-path", "info/exclude", "--show-prefix")!;
@@ -46,7 +46,7 @@ export function createIgnoredDirectory(path: string): void {
   });
 }
 
-/** The nearest first. */
+/** The parent directories of `path`, innermost first. */
 function ancestorsOf(path: string): string[] {
   const parent = dirname(resolve(path));
   return parent === dirname(parent) ? [parent] : [parent, ...ancestorsOf(parent)];

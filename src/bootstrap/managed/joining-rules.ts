@@ -78,7 +78,7 @@ function keyObstacle(
   members: readonly RunningPeer[],
 ): Waiting | undefined {
   if (options.lacksMasterKey !== true) return undefined;
-  // A peer whose URL is not registered may be a learner. It decides only if no known voter responds.
+  // A peer with an unregistered URL may be a learner, so it is considered only if no known voter responds.
   const voters = members.filter(({ url, voterUrls }) =>
     survey.answers.get(url)!.peerUrls.some((one) => voterUrls.includes(one)),
   );

@@ -88,7 +88,7 @@ export function warnOfPlainUrls({ kind, endpoints, flags, values }: Listener, wa
 }
 
 /**
- * Without a TLS URL, these flags restrict nobody. etcd only warns. `isGiven` is false for what `--certs-dir` derives,
+ * Without a TLS URL, these flags restrict nobody. etcd only warns. Settings derived from `--certs-dir` are exempt,
  * because one directory serves both listeners, and they can switch to TLS one after the other.
  */
 export function refuseRestrictionsWithoutTlsUrl(listener: Listener, isGiven: IsGiven, refuse: Refuse): void {
@@ -103,13 +103,10 @@ export function refuseRestrictionsWithoutTlsUrl(listener: Listener, isGiven: IsG
   ].find(isGiven);
   const certificate = hasCertificate(listener) ? "" : ` with --${flags.certFile} and --${flags.keyFile}`;
   if (name !== undefined)
-    refuse(
-      name,
-      `requires ${kind} TLS, or else anyone can connect without a certificate; use https in --listen-${kind}-urls${certificate}, or remove it`,
-    );
+    refuse(name, `requires ${kind} TLS; use https in --listen-${kind}-urls${certificate}, or remove it`);
 }
 
-/** For a certificate that no URL uses. */
+/** Call this if no URL of the listener uses TLS. */
 export function refuseUnusedCertificate({ kind, flags }: Listener, isGiven: IsGiven, refuse: Refuse): void {
   const name = [flags.certFile, flags.auto].find(isGiven);
   if (name !== undefined)

@@ -9,7 +9,7 @@ import { BadUsage, type Settings } from "../settings";
 interface Protection {
   /** Any of these gives the protection. */
   readonly flags: readonly [FlagName, ...FlagName[]];
-  /** These give it too, unless the first of `flags` is set. */
+  /** Flags that imply the protection. An explicit value of `flags[0]` overrides them. */
   readonly impliedBy?: readonly FlagName[];
 }
 

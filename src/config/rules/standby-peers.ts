@@ -8,7 +8,7 @@ type Options = Omit<ServerOptions, "effectiveFlags" | "settingOrigins">;
 export function refuseOpenStandbyPeers(options: Options, { refuse }: ParsedFlags): void {
   if (!hasCredentials(options.standby) || options.managed?.secretFile !== undefined) return;
   const open = options.listenPeerEndpoints.filter((endpoint) => admitsAnyone(endpoint, options.peerTls));
-  // The port serves only other members of the cluster, so that of a single member serves nobody.
+  // The peer port accepts only the IDs of other members, and a single member has none to impersonate.
   const reachable = isSingleMember(options) ? open.find((endpoint) => !isLoopback(endpoint)) : open[0];
   if (reachable === undefined) return;
   refuse(

@@ -247,7 +247,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     return this.#throttle.acceptsAtOnce(this.#attempt(name, password, remote));
   }
 
-  /** Whether a password that was just accepted is still valid. This is not throttled. */
+  /** Rechecks a password that was already accepted. It bypasses the throttle, so never call it for a new attempt. */
   knowsPassword(name: string, password: string, remote: string | undefined): boolean {
     if (isLoginSuspended(this.#member, name, remote)) return false;
     return this.#throttle.knows(this.#attempt(name, password, remote));

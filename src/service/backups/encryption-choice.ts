@@ -18,7 +18,7 @@ export const choiceProblem = (setting: string, none: string): string =>
 
 export const flagChoiceProblem = choiceProblem("--backup-recipient", "to none");
 
-/** Whether this member's data is encrypted, and its flags do not say how backups are. */
+/** Whether this member has a master key, but no `--backup-recipient`. */
 export function needsChoice(
   options: Partial<Pick<ServerOptions, "encryption" | "backupRecipients">>,
 ): boolean {

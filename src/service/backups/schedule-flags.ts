@@ -42,7 +42,7 @@ export class ScheduleFlags {
     private readonly wanted: ServerOptions["backupSchedule"],
     /** Fails if the stored schedule has changed since the call began. */
     private readonly store: (change: Partial<StoredSchedule>) => Promise<void>,
-    /** See `encryption-choice.ts`. */
+    /** Whether a new schedule must wait for recipients, because the data directory is encrypted. */
     private readonly needsChoice = false,
   ) {
     this.#handOver = new HandOver(parts.member, parts.log);

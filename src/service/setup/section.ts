@@ -73,7 +73,7 @@ export class Plan {
     readonly member: MemberWith<"state" | "time">,
     readonly passwords: PasswordHashes,
     private readonly prunes: boolean,
-    /** See `../backups/encryption-choice.ts`. False in a plan that is not written. */
+    /** Whether a new backup schedule must specify recipients. False for plans that are only compared, not applied. */
     readonly needsEncryptionChoice = false,
   ) {
     this.command = create(SetupChangeSchema, { ifAuthRevision: member.state.auth.revision });

@@ -1,6 +1,6 @@
 /**
  * When users leave a standby without its source, its passwords may be outdated. A promotion asks whether to keep them. A
- * snapshot or a restore keeps them, like all access of its point in time, and says so.
+ * snapshot or a restore keeps them, and prints a warning.
  */
 import { hasOutdatedPasswords, type StandbyRecord } from "./record";
 

@@ -35,7 +35,7 @@ const clientApis = [...sampleRpcs, ...sampleRoutes, "WebSocket"];
 const allOfOneMember = [...clientApis, lonePeerPort];
 
 const ways: readonly Way[] = [
-  // As etcd without flags, these are open to local users.
+  // These are open to local users on purpose, like an etcd without flags.
   { name: "npm start", prepare: npmStart, openLocally: allOfOneMember },
   { name: "the demo", prepare: demo, openLocally: [...clientApis, peerPort], isFullOnly: true },
   { name: "the image without flags", prepare: bareImage, openLocally: allOfOneMember },

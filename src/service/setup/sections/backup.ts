@@ -43,7 +43,7 @@ const BackupShape = closedObject("SetupBackup", {
   recipients: Type.Optional(
     Type.Array(Type.String(), {
       description:
-        "The age public keys for encrypting backups. Unchanged if omitted, but a new schedule of encrypted data requires them, or [].",
+        "The age public keys for encrypting backups. Unchanged if omitted. Required for a new schedule if the data directory is encrypted; [] disables encryption.",
     }),
   ),
 });
