@@ -1,4 +1,5 @@
 /** Reads `KEELSON_*` and `ETCD_*` variables. Their names are the flags' names in capitals. */
+import { BadUsage } from "./bad-usage";
 import { flagNames } from "./flags";
 import { nearestName } from "./nearest";
 import { goneNames, oldNames } from "./old-names";
@@ -71,6 +72,7 @@ export function readVariables(environment: Readonly<Record<string, string | unde
         `unknown environment variable ${variable} has no effect; set ${rightName} instead, or unset it`,
       );
   }
+  if (configFile === undefined) refuseMistypedConfigFile(environment);
   return {
     configFile,
     given: found,
@@ -79,6 +81,13 @@ export function readVariables(environment: Readonly<Record<string, string | unde
       return gatherer.finish();
     },
   };
+}
+
+/** Matches only this exact mistake, because Bitnami's image sets the similar ETCD_CONF_FILE for its own scripts. */
+function refuseMistypedConfigFile(environment: Readonly<Record<string, string | undefined>>): void {
+  const prefix = variablePrefixes.find((one) => environment[`${one}CONFIGFILE`]);
+  if (prefix !== undefined)
+    throw new BadUsage(`unknown environment variable ${prefix}CONFIGFILE; set ${prefix}CONFIG_FILE instead`);
 }
 
 /** Unknown names that are not typing mistakes. */

@@ -108,6 +108,7 @@ test.each([
   ["--encryption-key-file=", { KEELSON_ENCRYPTION_KEY_FILE: "key" }, "which is empty; remove one of them"],
   ["--config settings.yaml", {}, "--config: use config-file"],
   ["", { KEELSON_CONFIG: "settings.yaml" }, "KEELSON_CONFIG: use config-file"],
+  ["", { KEELSON_CONFIGFILE: "settings.yaml" }, "set KEELSON_CONFIG_FILE instead"],
   ["--name --secure", {}, "--name requires a value, but is followed by --secure"],
 ])("%s %j would drop a setting, and is refused", (line, environment, text) => {
   expect(outcome(line, environment)).toContain(text);
