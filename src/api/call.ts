@@ -8,6 +8,7 @@ import type { Idempotency } from "../base/domain/idempotency";
 import { EncodedMessage } from "../proto/encoded-message";
 import type { Trace } from "../base/trace";
 import type { Caller } from "./caller";
+import type { Reservation } from "./memory-budget";
 
 /** The response of a service: a message, or one that is already encoded. */
 export type Answer<Output extends DescMessage> = MessageShape<Output> | EncodedMessage;
@@ -50,6 +51,8 @@ export interface Call {
   readonly cleanupCaller?: Caller;
   /** Throws `overloaded` if the responses that clients have not read yet leave no space for a large one of `bytes`. */
   refuseBesideUnread?(bytes: number): void;
+  /** The memory that a request of REST or the console has reserved. A job that the call starts takes it over. */
+  readonly memory?: Reservation | undefined;
   /** Set for Range calls if the transport can send the response incrementally. */
   readonly partSender?: PartSender | undefined;
 }
@@ -104,6 +107,8 @@ export interface ServerStream<Input extends DescMessage, Output extends DescMess
   readonly unsentBytes?: number;
   /** True if sending cannot continue until the client reads. Backpressure can also come from the member's own work. */
   waitsForClient?(): boolean;
+  /** Whether there is memory for a message of `bytes` now. If not, wait for `drained`, and ask again. */
+  hasMemoryFor?(bytes: number): boolean;
   /** Queues a message. Returns false if the client is slow: wait for `drained` before you send more. */
   send(message: Answer<Output>): boolean;
   /** Resolves when there is space in the queue again, or when the stream has ended. */

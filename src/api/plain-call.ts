@@ -3,8 +3,11 @@ import type { Idempotency } from "../base/domain/idempotency";
 import type { Call } from "./call";
 import { Cancelable } from "./cancelable";
 import { type Caller, thisMember } from "./caller";
+import type { Reservation } from "./memory-budget";
 
 export class PlainCall extends Cancelable implements Call {
+  memory: Reservation | undefined;
+
   constructor(
     readonly caller: Caller,
     readonly idempotency?: Idempotency,

@@ -3,19 +3,28 @@
  * one by one, and the service gets backpressure if the operation is slow.
  */
 import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
+import { EncodedMessage } from "../proto/encoded-message";
 import { type Answer, decodeAnswer, type ServerStream } from "./call";
+import type { StreamMemory } from "./stream-memory";
 
-/** When this many responses are unread, the service must wait before it sends more. */
+/** When this many responses or bytes are unread, the service must wait before it sends more. */
 const waitingMax = 4;
+const waitingBytesMax = 1024 ** 2;
+
+/** Services encode their large responses, so the others count as empty. */
+function bytesOf(message: unknown): number {
+  return message instanceof EncodedMessage ? message.chunks.reduce((sum, { length }) => sum + length, 0) : 0;
+}
 
 export class PullStream<Input extends DescMessage, Output extends DescMessage> implements ServerStream<
   Input,
   Output
 > {
   /** Set by the consumer of this stream, which knows whether it is blocked on its client. */
-  waitsForClient?: () => boolean;
+  isConsumerBlocked = (): boolean => false;
   readonly #requests: MessageShape<Input>[];
   readonly #waiting: Answer<Output>[] = [];
+  #waitingBytes = 0;
   #ended = false;
   #closed = false;
   #error: unknown = undefined;
@@ -26,12 +35,13 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
 
   /**
    * `requests` are the first requests that the service receives. With `keepOpen`, {@link ask} can send more until
-   * {@link close} is called.
+   * {@link close} is called. `memory` is for a stream that has no reservation for its whole lifetime.
    */
   constructor(
     private readonly output: Output,
     requests: readonly MessageShape<Input>[],
     readonly keepOpen = false,
+    private readonly memory?: StreamMemory,
   ) {
     this.#requests = [...requests];
   }
@@ -67,18 +77,35 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
     this.#wakeRequests?.();
   }
 
+  /** Slowing down writes helps a stream that waits for memory no more than one that waits for its client. */
+  waitsForClient(): boolean {
+    return this.memory?.waiting !== undefined || this.isConsumerBlocked();
+  }
+
+  hasMemoryFor(bytes: number): boolean {
+    return this.#closed || this.memory?.admits(bytes) !== false;
+  }
+
+  get #isFull(): boolean {
+    return this.#waiting.length >= waitingMax || this.#waitingBytes >= waitingBytesMax;
+  }
+
   send(message: Answer<Output>): boolean {
     if (this.#closed) return true;
+    const bytes = bytesOf(message);
+    this.memory?.queued(bytes);
+    this.#waitingBytes += bytes;
     this.#waiting.push(message);
     this.#wakeReader?.();
-    return this.#waiting.length < waitingMax;
+    return !this.#isFull;
   }
 
   async drained(): Promise<void> {
     // Always waits for the next turn of the event loop. Otherwise a service that sends without
     // pause would block all other work.
     await new Promise<void>((resolve) => setImmediate(resolve));
-    while (this.#waiting.length >= waitingMax && !this.#closed) {
+    await this.memory?.waiting;
+    while (this.#isFull && !this.#closed) {
       await new Promise<void>((resolve) => this.#senders.push(resolve));
     }
   }
@@ -98,8 +125,11 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
 
   /** Returns the next message if there is one already. Does not wait. */
   poll(): MessageShape<Output> | undefined {
+    // The consumer is done with the messages that it got earlier.
+    this.memory?.keepOnly(this.#waiting.length);
     const message = this.#waiting.shift();
     if (message === undefined) return undefined;
+    this.#waitingBytes -= bytesOf(message);
     this.#wakeSenders();
     return decodeAnswer(this.output, message);
   }
@@ -107,6 +137,7 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
   /** Ends the stream. The service gets no more requests, and further messages are dropped. */
   close(): void {
     this.#closed = true;
+    this.memory?.close();
     this.#wakeSenders();
     this.#wakeRequests?.();
   }

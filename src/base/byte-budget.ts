@@ -36,11 +36,16 @@ export class ByteBudget {
   admits(client: string, bytes: number, isBulk = false): boolean {
     if (this.parent?.admits(client, bytes, isBulk) === false) return false;
     const { total, capacity } = this;
-    const share = capacity / 8;
     // A single list may be larger than the whole budget.
-    if (total + bytes <= capacity || (isBulk && total < share)) return true;
+    if (total + bytes <= capacity || (isBulk && total < capacity / 8)) return true;
+    return this.fitsReserve(client, bytes, isBulk);
+  }
+
+  /** Whether the client holds so little that it may add `bytes` even if the budget is full. */
+  fitsReserve(client: string, bytes: number, isBulk = false): boolean {
+    const { total, capacity } = this;
     const { bulkBytes = 0, otherBytes = 0 } = this.#byClient.get(client) ?? {};
-    return (isBulk ? bulkBytes : 0) + otherBytes + bytes <= share && total + bytes <= 2 * capacity;
+    return (isBulk ? bulkBytes : 0) + otherBytes + bytes <= capacity / 8 && total + bytes <= 2 * capacity;
   }
 
   /** Counts bytes, admitted or not. Negative bytes are freed. */

@@ -100,6 +100,14 @@ export const unreadRangeBytesMax = Math.min(2 * 1024 ** 3, Math.floor(process.co
  * reads.
  */
 export const waitingRangesMax = 2_000;
+/** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
+export const requestMemoryBytesMax = unreadRangeBytesMax;
+/** The same for the events that REST watches are sending. */
+export const eventMemoryBytesMax = Math.floor(unreadRangeBytesMax / 2);
+/** How many requests may wait for memory. The connection of each can hold the start of a body. */
+export const waitingRequestsMax = Math.min(2_048, Math.floor(process.constrainedMemory() / 1024 ** 2));
+/** A request that has waited this long for memory is refused. It is less than the time allowed for its body. */
+export const requestWaitSecondsMax = 60;
 
 /** The maximum length of an identity provider's token. Proxies commonly limit a header to 8 KiB. */
 export const tokenCharactersMax = 16 * 1024;

@@ -1,13 +1,13 @@
 /** Answers POST requests: reads the form, checks its CSRF token, runs the action and records what it did. */
-import { Gate } from "../api/gate";
-import { refuse } from "../base/errors";
 import type { Answer } from "../api/http/answer";
 import { requestEvent } from "../transport/http/access/audit-event";
+import { announcedBodyBytes, reserveMemory } from "../transport/http/request-memory";
 import { Problem } from "../api/http/problem";
 import { auditedRoute } from "./audit-titles";
 import { Form } from "./form";
 import type { Forwarder } from "./forwarder";
 import { loginPath } from "./login";
+import { actionMemoryBytes } from "./memory";
 import type { Action, Outcome, PageRequest, PostRequest } from "./page";
 import type { Permissions } from "./permissions";
 import type { Renderer } from "./renderer";
@@ -19,9 +19,6 @@ import { type ConsoleOptions, stripAgeMsMax, localTarget, redirect, type Visit }
 const bodyBytesMaxDefault = 512 * 1024;
 /** The size limit for forms that need no login. */
 const openBodyBytesMax = 64 * 1024;
-
-/** A large form holds one of few slots, so it must arrive at this rate. */
-const largeFormBytesPerSecondMin = 32 * 1024;
 
 /** Tells htmx to update the page's content. Morphing preserves the focus and the scroll position. */
 const updateMain = {
@@ -42,9 +39,6 @@ function htmxRedirect(to: string, cookie?: string): Answer {
 }
 
 export class ActionRunner {
-  /** Limits how many large forms are in memory, from their first byte until their action has ended. */
-  readonly #largeForms = new Gate(2, 32, true);
-
   constructor(
     private readonly options: ConsoleOptions,
     private readonly sessions: Sessions,
@@ -61,24 +55,19 @@ export class ActionRunner {
     const { route: action } = found;
     this.permissions.check(visit.call, action);
     const fields = action.streamed === true ? node.header("keelson-form") : undefined;
+    const bytesMax =
+      action.permission === "open" ? openBodyBytesMax : (action.bodyBytesMax ?? bodyBytesMaxDefault);
+    const formBytes = fields?.length ?? Math.min(announcedBodyBytes(node), bytesMax);
+    visit.call.memory = await reserveMemory(node, visit.call, actionMemoryBytes(action, formBytes));
+    // Permissions may have changed during the wait.
+    this.permissions.check(visit.call, action);
     if (fields !== undefined) {
       const form = await Form.read("application/x-www-form-urlencoded", Buffer.from(fields, "latin1"));
       return this.#run(visit, found, { form, ...(node.pieces && { pieces: node.pieces() }) });
     }
-    const bytesMax =
-      action.permission === "open" ? openBodyBytesMax : (action.bodyBytesMax ?? bodyBytesMaxDefault);
-    const readAndRun = async (bytesPerSecondMin?: number): Promise<Answer> => {
-      const body = await node.readBody(bytesMax, bytesPerSecondMin);
-      const form = await Form.read(node.header("content-type"), body);
-      return (await this.forwarder.action(visit, form, body)) ?? this.#run(visit, found, { form });
-    };
-    const expectedBytes = Math.min(bytesMax, Number(node.header("content-length") ?? bytesMax));
-    if (expectedBytes <= bodyBytesMaxDefault) return readAndRun();
-    return this.#largeForms.pass(() => {
-      // The body of a request that was closed while it waited would never end.
-      if (node.message?.destroyed === true) throw refuse("canceled");
-      return readAndRun(largeFormBytesPerSecondMin);
-    }, visit.call);
+    const body = await node.readBody(bytesMax);
+    const form = await Form.read(node.header("content-type"), body);
+    return (await this.forwarder.action(visit, form, body)) ?? this.#run(visit, found, { form });
   }
 
   async #run(

@@ -11,7 +11,8 @@ import { visitorOf } from "../transport/http/access/admin-access";
 import type { Answer } from "../api/http/answer";
 import { deniesAccess, requestEvent } from "../transport/http/access/audit-event";
 import type { PathHandler } from "../transport/http/path-handler";
-import { newBodyBudget, NodeRequest, send } from "../transport/http/node-request";
+import { NodeRequest, send } from "../transport/http/node-request";
+import { holdUntilSent, reserveMemory } from "../transport/http/request-memory";
 import { Problem, problemOf } from "../api/http/problem";
 import { rawTarget } from "../api/http/raw-target";
 import { ActionRunner } from "./action-runner";
@@ -21,9 +22,11 @@ import { sessionApiAnswer, sessionApiPath } from "./explorer/session-api";
 import { type Arrival, Forwarder } from "./forwarder";
 import { livePath } from "./live";
 import { LivePages } from "./live-pages";
+import { pageMemoryBytes } from "./memory";
 import type { Section } from "./page";
 import { Permissions } from "./permissions";
 import { ProviderSignIn } from "./provider-sign-in";
+import { Query } from "./query";
 import { Renderer } from "./renderer";
 import { findPage } from "./routes";
 import { cookiesOf, originOf, Sessions } from "./session";
@@ -66,7 +69,6 @@ export class Console implements PathHandler {
   readonly #forwarder: Forwarder;
   readonly #actions: ActionRunner;
   readonly #live: LivePages;
-  readonly #budget = { bodies: newBodyBudget() };
   #requests = 0;
 
   constructor(private readonly options: ConsoleOptions) {
@@ -101,7 +103,7 @@ export class Console implements PathHandler {
   }
 
   async handle(message: IncomingMessage, response: ServerResponse): Promise<void> {
-    const node = new NodeRequest(message, response, this.#budget);
+    const node = new NodeRequest(message, response);
     try {
       await send(message, response, await this.#answer(node, response));
     } catch (error) {
@@ -168,6 +170,15 @@ export class Console implements PathHandler {
   }
 
   async #dispatch(visit: Visit): Promise<Answer> {
+    let answer: Answer | undefined;
+    try {
+      return (answer = await this.#route(visit));
+    } finally {
+      holdUntilSent(visit.call.memory, visit.node, answer);
+    }
+  }
+
+  async #route(visit: Visit): Promise<Answer> {
     const { node, path, target, session } = visit;
     if (target.path === consolePath) return redirect(`${consolePath}/`);
     if (path.startsWith(sessionApiPath))
@@ -208,6 +219,10 @@ export class Console implements PathHandler {
     this.#permissions.checkWritable(visit.call, page, visit.node.target);
     const forwarded = await this.#forwarder.page(visit);
     if (forwarded !== undefined) return forwarded;
+    const memoryBytes = pageMemoryBytes(page, new Query(visit.target.query));
+    visit.call.memory = await reserveMemory(visit.node, visit.call, memoryBytes);
+    // Permissions may have changed during the wait.
+    this.#permissions.check(visit.call, page, visit.node.target);
     const request = this.#renderer.request(visit, parameters);
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
     await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);

@@ -1,5 +1,6 @@
 /** Answers /ui/live: checks the viewer's permissions and renders the `<Live>` elements that `live.ts` sends. */
 import type { Call } from "../api/call";
+import { requestMemory } from "../api/memory-needs";
 import { ownCall } from "../api/plain-call";
 import type { Answer } from "../api/http/answer";
 import { rawTarget } from "../api/http/raw-target";
@@ -7,6 +8,7 @@ import { Clicks } from "./clicks";
 import type { Forwarder } from "./forwarder";
 import { type Html, join, type LiveCell } from "./html";
 import { liveAnswer, LiveRooms } from "./live";
+import { pageMemoryBytes } from "./memory";
 import type { PageRequest } from "./page";
 import type { Permissions } from "./permissions";
 import { Query } from "./query";
@@ -104,6 +106,8 @@ export class LivePages {
       requestId: "",
       header: () => undefined,
     };
+    const memoryBytes = pageMemoryBytes(found.route, request.query);
+    using _memory = await requestMemory.reserve(call, memoryBytes, () => {});
     const content = await found.route.render(request);
     if (!("title" in content)) return undefined;
     return join([strip, content.actions, content.body]).cells.map((cell) => ({

@@ -103,6 +103,7 @@ export function loginPage(
 
 export const login: Page = {
   path: loginPath,
+  memory: "small",
   section: "overview",
   permission: "open",
   render: (request) => loginPage(request, request.query.text("to") ?? "/ui/"),

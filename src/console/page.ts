@@ -1,5 +1,6 @@
 /** The types of pages and actions. `README.md` in this folder shows how to write one. */
 import type { Call } from "../api/call";
+import type { MemoryNeed } from "../api/memory-needs";
 import type { Permission } from "../api/methods";
 import type { ApiServices } from "../service/services";
 import type { Answer } from "../api/http/answer";
@@ -93,6 +94,8 @@ export interface Page {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
+  /** The memory that a request reserves before the page is rendered. */
+  readonly memory: MemoryNeed<Query>;
   /** Whether a user without the role root may open the page with these parameters. Default true. */
   allows?(may: Rights, query: Query): boolean;
   /** What the page exists to change, so that a standby does not offer it. Not needed if `allows` requires write access. */
@@ -128,6 +131,8 @@ export interface Action {
   readonly path: string;
   readonly section: Section;
   readonly permission: Permission;
+  /** The memory that a request reserves before its form is read. A function gets the size of the form. */
+  readonly memory: MemoryNeed<number>;
   /** What the action changes, so that a standby does not offer it. Not needed if `permission` requires write access. */
   readonly changes?: Changed;
   /**

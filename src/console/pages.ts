@@ -59,6 +59,7 @@ export const pages: readonly Page[] = [
 /** Placeholders for the login and logout actions, which `sign-in.ts` handles. */
 const session: readonly Action[] = ["/login", "/logout"].map((path) => ({
   path,
+  memory: "small",
   section: "overview",
   permission: "open",
   run: () => ({ kind: "done", to: "/ui/" }),

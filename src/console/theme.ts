@@ -19,6 +19,7 @@ export function preferenceCookie(name: string, value: string | undefined): strin
 
 export const chooseTheme: Action = {
   path: "/theme",
+  memory: "small",
   section: "overview",
   permission: "open",
   personal: true,

@@ -22,6 +22,7 @@ export function zoneOfCookie(value: string | undefined): string {
 
 export const chooseZone: Action = {
   path: "/zone",
+  memory: "small",
   section: "overview",
   permission: "open",
   personal: true,

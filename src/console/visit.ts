@@ -2,6 +2,7 @@
 import type { Admission } from "../api/admission";
 import type { Call } from "../api/call";
 import type { Caller } from "../api/caller";
+import type { PlainCall } from "../api/plain-call";
 import type { HttpObserver } from "../api/observer";
 import type { Logger } from "../base/log";
 import type { AdminAccess } from "../transport/http/access/admin-access";
@@ -37,7 +38,6 @@ export interface ConsoleOptions {
 /** A request from a socket, or one that another member has forwarded. */
 export interface ConsoleRequest extends PlainRequest, Pick<Call, "userAgent" | "trace"> {
   readonly remote: string;
-  readonly message?: { readonly destroyed: boolean };
 }
 
 /** A request and what is known about it. */
@@ -59,7 +59,7 @@ export interface Visit {
   /** Whether a script of an open page sent the request, rather than the user by navigating. */
   readonly isBackground: boolean;
   /** Anonymous until the caller has been authenticated. */
-  call: Call;
+  call: PlainCall;
   isAuthenticated: boolean;
 }
 

@@ -117,10 +117,6 @@ function sections(): Record<string, readonly Row[]> {
       ["Operations in an atomic undo or rename", limit("service/browse/key-browser.ts", "stepOperationsMax")],
       ["Form size", limit("console/action-runner.ts", "bodyBytesMaxDefault")],
       ["Size of a form with a value", limit("console/pages/keys/edit.tsx", "formBytesMax")],
-      [
-        "Minimum upload rate of a large form",
-        limit("console/action-runner.ts", "largeFormBytesPerSecondMin"),
-      ],
       ["Pages with live updates per member", pool("console/live.ts")],
     ],
   };

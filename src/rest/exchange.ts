@@ -7,6 +7,8 @@ import type { DescMethod } from "@bufbuild/protobuf";
 import type { Idempotency } from "../base/domain/idempotency";
 import { Trace } from "../base/trace";
 import { type Caller, nobody } from "../api/caller";
+import type { ClientConnection, Reservation } from "../api/memory-budget";
+import { bytesNeeded, parsedBodyFactor, rawBodyFactor } from "../api/memory-needs";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";
 import type { Operation, RestRequest } from "./operation";
@@ -15,6 +17,8 @@ import { decompressed } from "./compressed-body";
 import { Problem } from "../api/http/problem";
 import { parseJson } from "../api/http/strict-json";
 import type { PlainRequest } from "../transport/http/plain-request";
+import { announcedBodyBytes, reserveMemory, unreservedBytesMax } from "../transport/http/request-memory";
+import type { ApiServices } from "../service/services";
 import { percentDecode, queryParameters, rawTarget } from "../api/http/raw-target";
 
 /**
@@ -43,6 +47,8 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
   readonly trace = new Trace(performance.now());
   /** Why the request failed. */
   problem: Problem | undefined;
+  /** Absent if the request needs little memory. */
+  memory: Reservation | undefined;
   requestBytes = 0;
   answerBytes = 0;
   readonly #calls: PlainCall[] = [];
@@ -79,6 +85,10 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     return this.plain.remote ?? "@";
   }
 
+  get connection(): ClientConnection | undefined {
+    return this.plain.connection;
+  }
+
   get userAgent(): string | undefined {
     return this.header("user-agent");
   }
@@ -98,8 +108,9 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
 
   /**
    * Parses and validates the path, query, headers and body against `operation`. Throws a `Problem` if one is invalid.
+   * Before it reads the body, it waits for the memory that the request needs.
    */
-  async read(operation: Operation, bytesMax: number): Promise<void> {
+  async read(operation: Operation, bytesMax: number, services: ApiServices): Promise<void> {
     const { tail } = operation;
     const rawTail = tail === undefined ? "" : this.#relativePath.slice(operation.path.indexOf("{"));
     if (tail === undefined) this.#readPath(operation);
@@ -113,29 +124,38 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
       throw new Problem("bad-parameter", "This operation does not support If-Match or If-None-Match.", {
         fix: "For a conditional write, use /kv/{key}, or /txn with a comparison.",
       });
-    const { body } = operation;
+    if (operation.body?.kind === "json") this.#checkMediaType(operation.body.optional === true);
+    const bodyBytes = announcedBodyBytes(this.plain);
+    const declaredBytes = bytesNeeded(operation.memory, { query: this.query, bodyBytes, services });
+    const bodyFactor = bodyFactorOf(operation);
+    // A body that announces more than the limit is refused unread.
+    const isRefused = bodyBytes > bytesMax && bodyBytes !== Infinity;
+    const neededBytes = Math.max(declaredBytes, isRefused ? 0 : bodyFactor * Math.min(bodyBytes, bytesMax));
+    if (neededBytes > unreservedBytesMax) this.memory = await reserveMemory(this.plain, this, neededBytes);
     let bytes = noBytes as Uint8Array;
-    if (body !== undefined) {
-      if (body.kind === "json") this.#checkMediaType(body.optional === true);
-      if (this.header("content-range") !== undefined) throw partialBody();
-      const coding = this.header("content-encoding");
-      if (body.kind !== "raw" || !body.streamed) bytes = await this.plain.readBody(bytesMax);
-      else if (coding !== undefined)
-        throw new Problem(
-          "unsupported-encoding",
-          "This operation does not accept a compressed request body.",
-          {
-            fix: "Send the body uncompressed.",
-          },
-        );
-      this.requestBytes = bytes.length;
-      if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
-      if (body.kind === "raw") this.body = bytes;
-      else if (bytes.length === 0 && body.optional === true) this.body = {};
-      else this.body = parseJson(bytes);
-    } else if (operation.method !== "GET") await this.#checkUnusedBody(operation, bytesMax);
+    if (operation.body !== undefined) bytes = await this.#readBody(operation, bytesMax);
+    else if (operation.method !== "GET") await this.#checkUnusedBody(operation, bytesMax);
+    this.memory?.shrink(Math.max(declaredBytes, bodyFactor * bytes.length));
     this.#readIdempotency(operation, rawTail, bytes);
     this.plain.onClose(() => this.cancel());
+  }
+
+  /** Sets `body`, and returns its bytes after decompression. A streamed body is left to the handler. */
+  async #readBody(operation: Operation, bytesMax: number): Promise<Uint8Array> {
+    if (this.header("content-range") !== undefined) throw partialBody();
+    const coding = this.header("content-encoding");
+    let bytes = noBytes as Uint8Array;
+    if (!isStreamed(operation)) bytes = await this.plain.readBody(bytesMax);
+    else if (coding !== undefined)
+      throw new Problem("unsupported-encoding", "This operation does not accept a compressed request body.", {
+        fix: "Send the body uncompressed.",
+      });
+    this.requestBytes = bytes.length;
+    if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
+    const { body } = operation;
+    if (body?.kind !== "json") this.body = bytes;
+    else this.body = bytes.length === 0 && body.optional === true ? {} : parseJson(bytes);
+    return bytes;
   }
 
   /** Rejects options in a body that the operation would ignore. Other content is accepted, as in earlier releases. */
@@ -227,6 +247,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
 
   call(rpc?: DescMethod): PlainCall {
     const call = new PlainCall(this.caller, this.#stepIdempotency(rpc), this);
+    call.memory = this.memory;
     this.#calls.push(call);
     if (this.#gone) call.cancel();
     return call;
@@ -267,6 +288,15 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     if (accept === undefined) return false;
     return quality(accept, mediaType) > quality(accept, over);
   }
+}
+
+function isStreamed({ body }: Operation): boolean {
+  return body?.kind === "raw" && body.streamed === true;
+}
+
+function bodyFactorOf(operation: Operation): number {
+  if (operation.method === "GET" || isStreamed(operation)) return 0;
+  return operation.body?.kind === "json" ? parsedBodyFactor : rawBodyFactor;
 }
 
 /**

@@ -16,7 +16,7 @@ import { type AdminAccess, visitorOf } from "../transport/http/access/admin-acce
 import type { Caller } from "../api/caller";
 import type { Answer } from "../api/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
-import { type BodyBudget, newBodyBudget, NodeRequest, send, tooLarge } from "../transport/http/node-request";
+import { NodeRequest, send, tooLarge } from "../transport/http/node-request";
 import { Problem } from "../api/http/problem";
 import { basePath } from "../api/paths";
 import type { RateLimit } from "./rate-limit";
@@ -27,9 +27,7 @@ import type { LaneAnswer } from "../transport/http1/answer-bytes";
 const denialKinds = { 403: "forbidden", 421: "misdirected", 429: "too-many-requests" } as const;
 
 /** Handles the requests that come from Node's HTTP server: REST, and the pages of the API explorer. */
-export class HttpRestHandler implements PathHandler, BodyBudget {
-  readonly bodies = newBodyBudget();
-
+export class HttpRestHandler implements PathHandler {
   constructor(
     readonly api: RestApi,
     readonly access: AdminAccess,
@@ -53,7 +51,7 @@ export class HttpRestHandler implements PathHandler, BodyBudget {
   }
 
   async handle(message: IncomingMessage, response: ServerResponse): Promise<void> {
-    const request = new NodeRequest(message, response, this);
+    const request = new NodeRequest(message, response);
     const answer = await this.#answer(request);
     await send(message, response, await unlessTooMuch(request, answer, this.api, this.waiting));
   }
@@ -63,7 +61,7 @@ export class HttpRestHandler implements PathHandler, BodyBudget {
     const problem = new Problem(denialKinds[denial.status], detail, {
       fix: fix.join(" ").replace(/\s+/g, " "),
     });
-    const answer = await this.api.ask(new NodeRequest(message, response, this), () => {
+    const answer = await this.api.ask(new NodeRequest(message, response), () => {
       throw problem;
     });
     await send(message, response, answer);

@@ -20,6 +20,7 @@ const route = {
   method: "GET",
   path: "/list",
   summary: "List",
+  memory: "small",
   rules: { permission: "user", learner: "serve" },
   answers: { 200: jsonAnswer("The list.", List), 204: { description: "No list." } },
   examples: [],

@@ -13,6 +13,7 @@ import { type Caller, nobody } from "../api/caller";
 import type { Answer, BodyWriter, StreamedBody } from "../api/http/answer";
 import { Exchange } from "./exchange";
 import type { PlainRequest } from "../transport/http/plain-request";
+import { holdUntilSent } from "../transport/http/request-memory";
 import type { Operation } from "./operation";
 import { operations } from "./operations/all";
 import { keyPathAdvice } from "./path-advice";
@@ -167,6 +168,7 @@ export class RestApi {
     } catch (error) {
       answer = this.#refusal(exchange, error);
     }
+    holdUntilSent(exchange.memory, plain, answer);
     if (!exchange.streaming) {
       this.#open.delete(exchange);
       this.#observe(exchange, answer);
@@ -216,16 +218,23 @@ export class RestApi {
   /** Admits a request and reads its input. */
   #read(operation: Operation, exchange: Exchange): Promise<void> {
     exchange.operation = operation;
-    if (this.#stopping) throw new Problem("unavailable", "The server is shutting down.");
-    this.#admission.admit(operation.rules, exchange.caller, exchange.isSerializable(operation));
+    this.#admit(operation, exchange);
     if (this.#open.size >= requestsMax + this.#streams) {
       throw new Problem("too-many-requests", "Too many concurrent requests.");
     }
     this.#open.set(exchange, true);
-    return exchange.read(operation, this.options.requestBytesMax ?? requestBytesMaxDefault);
+    const { requestBytesMax = requestBytesMaxDefault, services } = this.options;
+    return exchange.read(operation, requestBytesMax, services);
+  }
+
+  #admit(operation: Operation, exchange: Exchange): void {
+    if (this.#stopping) throw new Problem("unavailable", "The server is shutting down.");
+    this.#admission.admit(operation.rules, exchange.caller, exchange.isSerializable(operation));
   }
 
   async #answer(operation: Operation, exchange: Exchange): Promise<Answer> {
+    // The request may have waited for its memory, and permissions may have changed meanwhile.
+    if (exchange.memory !== undefined) this.#admit(operation, exchange);
     if (operation.rules.permission === "root") await this.#confirm(operation, exchange);
     const answer = await operation.handle(exchange, this.options.services);
     if (isAudited(operation)) this.#report(exchange);

@@ -53,9 +53,10 @@ class Work extends PlainCall implements JobContext {
 
   constructor(
     readonly job: Job,
-    { caller, remote }: Call,
+    { caller, remote, memory }: Call,
   ) {
     super(caller, undefined, { remote });
+    this.memory = memory?.transfer();
   }
 
   progress(done: number, total: number): void {
@@ -115,6 +116,7 @@ export class Jobs {
   }
 
   #end(job: Job, state: JobState, result: unknown, error: string | undefined): void {
+    job.work?.memory?.release();
     job.work = job.outcome = undefined;
     job.view = { ...job.view, state, result, error, endedAtMs: this.wallMs() };
     for (const [id, { view }] of this.#jobs) {

@@ -45,6 +45,8 @@ interface StoreView {
   readonly compactedRevision: number;
   /** Reads the local state. The caller must check permissions. */
   readonly keys: Pick<StateMachine["keys"], "range">;
+  /** An upper bound for the size of any key with its value. */
+  readonly longestRecordBytes: number;
 }
 
 export interface ApiServices {

@@ -202,6 +202,10 @@ export class StateMachine {
   get resetIndex(): LogIndex {
     return this.#now.migration.resetIndex.get() ?? 0;
   }
+  /** An upper bound for the size of any key with its value. */
+  get longestRecordBytes(): number {
+    return this.store.rows.longestBytes;
+  }
   /** Reads below this revision are refused. It is -1 before the first compaction. */
   get compactedRevision(): Revision {
     return this.#now.journal.position.compactedRevision;

@@ -163,6 +163,7 @@ export class CatchUp {
       batch = { position, ...found, bytes: bytesIn(found.events), message: undefined, id: 0n };
       shared.set(group, batch);
     }
+    if (batch.events.length > 0 && !stream.accepts(batch.bytes)) return;
     watcher.next = batch.next;
     if (watcher.next > this.#revisions.current) this.#queue.markSynced(watcher);
     if (batch.events.length > 0) this.#send(watcher, batch);

@@ -156,7 +156,7 @@ export class LiveDelivery {
     for (const watcher of group.synced) {
       if (watcher.floor > first) {
         if (watcher.floor <= revision) this.#deliverFromFloor(watcher, header, pending);
-      } else if (!takesLiveEvents(watcher.stream)) {
+      } else if (!takesLiveEvents(watcher.stream, bytes)) {
         this.#queue.fallBehind(watcher, first);
       } else if (this.#responder.needsFragments(watcher, bytes)) {
         this.#responder.sendEvents(watcher, header, pending);
@@ -175,7 +175,7 @@ export class LiveDelivery {
   /** Serves a watcher that starts in the middle of the pending events, and so cannot share a response. */
   #deliverFromFloor(watcher: Watcher, header: Uint8Array, pending: readonly PendingEvent[]): void {
     const wanted = pending.filter((event) => event.revision >= watcher.floor);
-    if (takesLiveEvents(watcher.stream)) this.#responder.sendEvents(watcher, header, wanted);
+    if (takesLiveEvents(watcher.stream, bytesIn(wanted))) this.#responder.sendEvents(watcher, header, wanted);
     else this.#queue.fallBehind(watcher, wanted[0]!.revision);
   }
 
@@ -189,8 +189,8 @@ export class LiveDelivery {
   }
 }
 
-function takesLiveEvents(stream: WatchStream): boolean {
-  return !stream.paused && !stream.catchUpFirst;
+function takesLiveEvents(stream: WatchStream, bytes: number): boolean {
+  return !stream.catchUpFirst && stream.accepts(bytes);
 }
 
 /** The number of responses that a group's pending events count as, for the limit `liveResponsesMax`. */

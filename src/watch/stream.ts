@@ -19,6 +19,11 @@ export interface WatchSink {
    * then sends nothing on this stream until {@link WatchStream.drained} is called.
    */
   send(message: EncodedMessage): boolean;
+  /**
+   * Asked before events of this size are sent. If it returns false, the hub leaves them in the history, and pauses the
+   * stream as for a slow client.
+   */
+  hasMemoryFor?(bytes: number): boolean;
   /** True if the client, not the member, limits delivery right now. By default, every pause is blamed on the client. */
   waitsForClient?(): boolean;
   /** Called after a watcher that starts at `key` was added (`sign` 1) or removed (-1), for whatever reason. */
@@ -148,6 +153,12 @@ export class WatchStream {
     this.#hub.closeStream(this);
   }
 
+  /** Whether events of `bytes` may be sent now. If the sink has no memory for them, the stream is paused. */
+  accepts(bytes: number): boolean {
+    if (!this.#paused && this.#sink.hasMemoryFor?.(bytes) === false) this.#pause();
+    return !this.#paused;
+  }
+
   /** Sends a message, or queues it while the client does not keep up. */
   send(message: EncodedMessage): void {
     if (this.#paused) this.#outbox.push(message);
@@ -171,7 +182,10 @@ export class WatchStream {
   }
 
   #pass(message: EncodedMessage): void {
-    if (this.#sink.send(message)) return;
+    if (!this.#sink.send(message)) this.#pause();
+  }
+
+  #pause(): void {
     this.#paused = true;
     this.#hub.streamPaused(this);
   }

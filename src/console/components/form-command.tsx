@@ -46,11 +46,12 @@ export function FormCommand({
 
 /** Creates the action `<path>/command`, which only renders the form's page again with the posted values. */
 export function commandAction(
-  { path, section, permission }: Omit<Action, "run">,
+  { path, section, permission }: Pick<Action, "path" | "section" | "permission">,
   content: (request: PostRequest) => PageContent | Promise<PageContent>,
 ): Action {
   return {
     path: `${path}/command`,
+    memory: "small",
     section,
     permission,
     worksWithoutQuorum: true,

@@ -37,6 +37,7 @@ export function sessionApiAnswer(
     method: request.method,
     target,
     remote: request.remote ?? "",
+    connection: request.connection,
     header: (name) => request.header(name),
     readBody: (bytesMax) => request.readBody(bytesMax),
     onClose: (listener) => request.onClose(listener),

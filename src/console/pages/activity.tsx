@@ -157,6 +157,7 @@ export async function slowRequestsOf({ services, call }: PageRequest, member: st
 
 export const activity: Page = {
   path: "/activity",
+  memory: "large",
   section: "activity",
   permission: "user",
   live: true,

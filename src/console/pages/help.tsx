@@ -30,6 +30,7 @@ const shortcuts: readonly { readonly keys: readonly string[]; readonly does: str
 
 const help: Page = {
   path: "/help",
+  memory: "small",
   section: "help",
   permission: "user",
   async render({ query }): Promise<PageContent> {
@@ -82,6 +83,7 @@ const help: Page = {
 
 const helpTopic: Page = {
   path: "/help/:topic",
+  memory: "small",
   section: "help",
   permission: "user",
   render({ path, target }): PageContent | Answer {

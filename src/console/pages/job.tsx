@@ -61,6 +61,7 @@ function homeOf({ kind }: JobView): { readonly text: string; readonly href: stri
 
 export const jobPage: Page = {
   path: "/jobs/:id",
+  memory: "small",
   section: "keys",
   permission: "user",
   live: true,
@@ -190,6 +191,7 @@ function conflictsOf({ conflicts: count, firstConflicts: first }: ResultFields):
 
 export const cancelJob: Action = {
   path: "/jobs/:id/cancel",
+  memory: "small",
   section: "keys",
   permission: "user",
   run(request): Outcome {

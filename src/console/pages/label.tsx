@@ -10,7 +10,7 @@ import { succeeded } from "../outcome";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { keelson } from "./keys/commands";
 
-const route = { path: "/label", section: "overview", permission: "root" } as const;
+const route = { path: "/label", section: "overview", permission: "root", memory: "small" } as const;
 
 interface Entered {
   readonly name: string;
@@ -93,6 +93,7 @@ export const labelActions: readonly Action[] = [
   {
     ...route,
     path: "/label/remove",
+    memory: "small",
     async run(request) {
       await request.services.label.remove(request.call);
       return succeeded("/ui/label", "Label removed", keelson(request, "label remove"));

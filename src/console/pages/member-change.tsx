@@ -178,7 +178,12 @@ export async function runChange(request: PostRequest, choice: Choice): Promise<O
 }
 
 /** A member that has not started has no row, and so no Remove. */
-const cancelRoute = { path: "/members/cancel", section: "members", permission: "root" } as const;
+const cancelRoute = {
+  path: "/members/cancel",
+  section: "members",
+  permission: "root",
+  memory: "small",
+} as const;
 
 export const cancelAddition: Page = {
   ...cancelRoute,

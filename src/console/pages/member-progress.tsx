@@ -187,6 +187,7 @@ function Progress({
 
 export const memberProgress: Page = {
   path: "/members/progress",
+  memory: "small",
   section: "members",
   permission: "root",
   live: true,

@@ -67,6 +67,7 @@ export function memberOf(view: ClusterView, id: string | undefined): MemberView 
 
 export const member: Page = {
   path: "/members/:id",
+  memory: "small",
   section: "members",
   permission: "user",
   live: true,

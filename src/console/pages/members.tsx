@@ -109,6 +109,7 @@ export function tripTo(view: ClusterView, member: MemberView): number | undefine
 
 export const members: Page = {
   path: "/members",
+  memory: "small",
   section: "members",
   permission: "user",
   live: true,

@@ -230,7 +230,7 @@ async function addContent(request: PageRequest): Promise<PageContent> {
   };
 }
 
-const addRoute = { path: "/members/add", section: "members", permission: "root" } as const;
+const addRoute = { path: "/members/add", section: "members", permission: "root", memory: "small" } as const;
 
 const addMember: Page = { ...addRoute, render: addContent };
 
@@ -271,7 +271,12 @@ const doAddMember: Action = {
   },
 };
 
-const promoteRoute = { path: "/members/:id/promote", section: "members", permission: "root" } as const;
+const promoteRoute = {
+  path: "/members/:id/promote",
+  section: "members",
+  permission: "root",
+  memory: "small",
+} as const;
 
 const promoteMember: Page = {
   ...promoteRoute,
@@ -385,7 +390,12 @@ async function removeContent(request: PageRequest, problem?: string): Promise<Pa
   };
 }
 
-const removeRoute = { path: "/members/:id/remove", section: "members", permission: "root" } as const;
+const removeRoute = {
+  path: "/members/:id/remove",
+  section: "members",
+  permission: "root",
+  memory: "small",
+} as const;
 
 const removeMember: Page = { ...removeRoute, render: (request) => removeContent(request) };
 
@@ -409,7 +419,12 @@ const doRemoveMember: Action = {
   },
 };
 
-const leadRoute = { path: "/members/:id/lead", section: "members", permission: "root" } as const;
+const leadRoute = {
+  path: "/members/:id/lead",
+  section: "members",
+  permission: "root",
+  memory: "small",
+} as const;
 
 const moveLeader: Page = {
   ...leadRoute,

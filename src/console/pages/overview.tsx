@@ -56,6 +56,7 @@ function isShortOfSpace({ diskFreeBytes = Infinity, diskFreeShare = 1 }: MemberS
 
 export const overview: Page = {
   path: "/",
+  memory: "small",
   section: "overview",
   permission: "user",
   live: true,

@@ -117,6 +117,7 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
 
 export const protectedPage: Page = {
   path: "/protected",
+  memory: "small",
   section: "protected",
   permission: "root",
   render: (request) => content(request, request.query.text("prefix") ?? ""),
@@ -124,6 +125,7 @@ export const protectedPage: Page = {
 
 const add: Action = {
   path: "/protected/add",
+  memory: "small",
   section: "protected",
   permission: "root",
   async run(request) {
@@ -147,6 +149,7 @@ const add: Action = {
 
 const remove: Action = {
   path: "/protected/remove",
+  memory: "small",
   section: "protected",
   permission: "root",
   async run(request) {

@@ -29,7 +29,12 @@ import { changeContent, runChange } from "./member-change";
 import { memberCommand } from "./member-commands";
 import { idOf, peerUrlsOf, newMemberSettings, newMemberProblems } from "./membership";
 
-const route = { path: "/members/:id/replace", section: "members", permission: "root" } as const;
+const route = {
+  path: "/members/:id/replace",
+  section: "members",
+  permission: "root",
+  memory: "small",
+} as const;
 const trail = [{ text: "Members", href: "/ui/members" }];
 
 type Successor = Readonly<Record<"name" | "peer" | "client", string>>;

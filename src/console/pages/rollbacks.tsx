@@ -95,6 +95,7 @@ export function RollbackBanner({
 
 export const rollbacksPage: Page = {
   path: "/rollbacks",
+  memory: "large",
   section: "rollbacks",
   permission: "user",
   live: true,
@@ -148,6 +149,7 @@ export const rollbacksPage: Page = {
 
 export const endRollback: Action = {
   path: "/rollbacks/end",
+  memory: "small",
   section: "rollbacks",
   permission: "write",
   async run(request) {

@@ -187,12 +187,14 @@ export async function scaleContent(
 const scalePage: Page = {
   ...route,
   path: "/members/scale",
+  memory: "small",
   render: (request) => scaleContent(request, request.query.text("size")),
 };
 
 const scaleAction: Action = {
   ...route,
   path: "/members/scale",
+  memory: "small",
   async run(request) {
     const { form, services } = request;
     const typed = form.text("size") ?? "";
@@ -242,6 +244,7 @@ function ResumeEffect({ managed }: { readonly managed: ManagedState }): Html {
 const switchPage = (verb: (typeof verbs)[number]): Page => ({
   ...route,
   path: `/members/${verb}`,
+  memory: "small",
   render(request) {
     const { title, effect } = switches[verb];
     const view = request.services.status.view(request.call);
@@ -271,6 +274,7 @@ const switchPage = (verb: (typeof verbs)[number]): Page => ({
 const switchAction = (verb: (typeof verbs)[number]): Action => ({
   ...route,
   path: `/members/${verb}`,
+  memory: "small",
   async run(request) {
     await request.services.managed.setPaused(verb === "pause");
     const command = keelson(request, `managed ${verb}`).text;

@@ -10,6 +10,7 @@ import { plural } from "../../base/text/format";
 
 export const script: Page = {
   path: "/script",
+  memory: "large",
   section: "script",
   permission: "user",
   async render(request) {
@@ -52,6 +53,7 @@ export const script: Page = {
 
 export const clearScript: Action = {
   path: "/script/clear",
+  memory: "small",
   section: "script",
   permission: "user",
   personal: true,

@@ -66,6 +66,7 @@ export function Unreachable({
 const snapshots: Page = {
   ...forRoot,
   path: "/snapshots",
+  memory: "small",
   live: true,
   async render(request): Promise<PageContent> {
     const { services, nowMs, query } = request;
@@ -185,6 +186,7 @@ async function infoOf({ path, services }: PageRequest): Promise<SnapshotInfo> {
 const snapshot: Page = {
   ...forRoot,
   path: "/snapshots/:name",
+  memory: "small",
   live: true,
   async render(request): Promise<PageContent> {
     const { services, nowMs, query } = request;
@@ -315,6 +317,7 @@ function restoreCommands(request: PageRequest, { name }: SnapshotInfo): { tool: 
 const takeSnapshot: Action = {
   ...forRoot,
   path: "/snapshots/take",
+  memory: "small",
   worksWithoutQuorum: true,
   run(request): Outcome {
     const { form, services, call } = request;
@@ -336,6 +339,7 @@ const takeSnapshot: Action = {
 const verifySnapshot: Action = {
   ...forRoot,
   path: "/snapshots/:name/verify",
+  memory: "small",
   worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const { services } = request;
@@ -350,6 +354,7 @@ const verifySnapshot: Action = {
 const deleteSnapshotPage: Page = {
   ...forRoot,
   path: "/snapshots/:name/delete",
+  memory: "small",
   async render(request): Promise<PageContent> {
     const info = await infoOf(request);
     const { snapshots: all } = await listOf(request);
@@ -390,6 +395,7 @@ const deleteSnapshotPage: Page = {
 const deleteSnapshot: Action = {
   ...forRoot,
   path: "/snapshots/:name/delete",
+  memory: "small",
   worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const info = await infoOf(request);
@@ -405,6 +411,7 @@ const deleteSnapshot: Action = {
 const snapshotContent: Page = {
   ...forRoot,
   path: "/snapshots/:name/content",
+  memory: "large",
   audited: true,
   async render(request): Promise<Answer> {
     const info = await infoOf(request);

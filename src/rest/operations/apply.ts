@@ -35,6 +35,7 @@ export const applySetup = operation({
   id: "applySetup",
   method: "POST",
   path: "/apply",
+  memory: "large",
   summary: "Apply a declarative setup",
   description:
     "Updates users, roles, protected prefixes, quotas, the backup schedule and authentication to match the setup. " +

@@ -75,6 +75,7 @@ function at(tail: TailParameter, suffix: "" | "64") {
     id: `getHistory${suffix}`,
     method: "GET",
     path: `/history${suffix}/{key}`,
+    memory: "large",
     summary: "Get the history of a key",
     description:
       "Returns all puts and deletes that have not been compacted, newest first, including who made each change.",

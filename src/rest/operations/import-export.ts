@@ -4,7 +4,6 @@ import { rulesOf } from "../../api/methods";
 import { basePath } from "../../api/paths";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { SharedPool } from "../../base/domain/shared-pool";
 import { keysAt } from "../../bulk/comparison";
 import { exportAnswer } from "../../bulk/files/export-file";
 import {
@@ -23,7 +22,6 @@ import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { filterOf } from "../../service/browse/key-search";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
-import { listSlots } from "../../transport/http/list-slots";
 import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
 import { jsonAnswer, operation, rawOperation, type Read, type RestRequest } from "../operation";
@@ -37,10 +35,6 @@ import { KeyList, KeyListLine } from "./keys";
 
 const fileType = "application/octet-stream";
 const previewValueBytesMax = 200;
-/** An import keeps its file and its plan in memory from the start of the upload, which the client can delay. */
-const importPool = new SharedPool("jobs", 4);
-/** The user of each import that is being uploaded or planned. */
-const importers: string[] = [];
 
 const ImportedKeyShape = named("ImportedKey", {
   key: field.optionalText("The key, if it is valid UTF-8."),
@@ -188,6 +182,7 @@ export const importExportOperations = [
     id: "importKeys",
     method: "POST",
     path: "/import",
+    memory: "bulk",
     summary: "Import keys from a file",
     description:
       `${supportedFormats} Nested keys are joined with "/". The whole file is validated and compared with the store first. ` +
@@ -227,21 +222,14 @@ export const importExportOperations = [
       const call = request.call();
       // Rejected before the upload is read.
       if (services.rights.of(call).ranges("write").length === 0) throw refuse("permissionDenied");
-      const { user } = call.caller;
-      const own = importers.filter((other) => other === user).length;
-      if (!importPool.admits({ total: importers.length, own })) throw refuse("overloaded");
-      importers.push(user);
-      try {
-        return await runImport(request, { services, call });
-      } finally {
-        importers.splice(importers.indexOf(user), 1);
-      }
+      return runImport(request, { services, call });
     },
   }),
   operation({
     id: "exportKeys",
     method: "GET",
     path: "/export",
+    memory: ({ query }) => (query.search === undefined ? "large" : "bulk"),
     summary: "Export keys to a file",
     description:
       "Streams the keys and values at a single revision. Every format preserves binary data and can be " +
@@ -304,11 +292,9 @@ export const importExportOperations = [
         for await (const kv of keysAt(access, side, { key, rangeEnd }))
           if (matches?.(toBinaryString(kv.key), () => kv.value) ?? true) yield kv;
       }
-      return listSlots.answer(call, async () => {
-        const answer = await exportAnswer(keys(), revision, query.format ?? "ndjson");
-        if (!request.prefers(fileType, answer.headers["content-type"]!)) return answer;
-        return { ...answer, headers: { ...answer.headers, "content-type": fileType } };
-      });
+      const answer = await exportAnswer(keys(), revision, query.format ?? "ndjson");
+      if (!request.prefers(fileType, answer.headers["content-type"]!)) return answer;
+      return { ...answer, headers: { ...answer.headers, "content-type": fileType } };
     },
   }),
 ];

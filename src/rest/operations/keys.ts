@@ -28,7 +28,6 @@ import { jsonAnswer, operation, type Read, type RestRequest } from "../operation
 import { confirmHeader } from "./protection";
 import { base64Parameter, choice, decimal, either, flag, integer, textParameter, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
-import { listSlots } from "../../transport/http/list-slots";
 import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
 import { rangeOf, rangeParameters } from "../ranges";
@@ -150,11 +149,9 @@ async function list(request: ListRequest, services: ApiServices) {
     const { revision, count } = await pin(request, plan, services);
     return json(200, { revision, count: String(count), keys: [], more: false });
   }
-  return listSlots.answer(request.call(), () =>
-    sort === "key" && order === "asc"
-      ? listInOrder(request, plan, services)
-      : listSorted(request, plan, services, targets[sort], order === "desc"),
-  );
+  return sort === "key" && order === "asc"
+    ? listInOrder(request, plan, services)
+    : listSorted(request, plan, services, targets[sort], order === "desc");
 }
 
 /** The revision that all pages of a list share, and the number of keys in the range at that revision. */
@@ -375,6 +372,7 @@ export const keysOperations = [
     id: "listKeys",
     method: "GET",
     path: "/keys",
+    memory: "large",
     summary: "List keys",
     description:
       "Lists keys by prefix or range. All pages are read at the same revision, and a cursor is valid on " +
@@ -407,6 +405,7 @@ export const keysOperations = [
     id: "deleteKeys",
     method: "DELETE",
     path: "/keys",
+    memory: "small",
     summary: "Delete a range of keys",
     description:
       "Requires a non-empty prefix, or both from and to. To delete an unbounded range, pass all=true.",

@@ -20,7 +20,14 @@ import { basePath } from "../../api/paths";
 import { type Answer, json } from "../../api/http/answer";
 import { entityTag, matches } from "../../api/http/etag";
 import { keyHeaders, keyValueJson } from "../../api/http/key-json";
-import { jsonAnswer, operation, rawOperation, type RestRequest, type TailParameter } from "../operation";
+import {
+  jsonAnswer,
+  operation,
+  rawOperation,
+  type MemoryInput,
+  type RestRequest,
+  type TailParameter,
+} from "../operation";
 import { decimal, flag, leaseParameter } from "../parameters";
 import { escapeKey, prefixOf } from "../path-advice";
 import { Problem, problemKinds } from "../../api/http/problem";
@@ -303,6 +310,11 @@ async function remove(request: RestRequest<unknown, { prev: boolean }, unknown>,
   );
 }
 
+/** The previous value is read, encoded, decoded and written as JSON. */
+function previousValueMemory({ query, services }: MemoryInput<{ prev: boolean }>): number {
+  return query.prev === true ? 6 * services.store.longestRecordBytes : 0;
+}
+
 function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) {
   const path = `/kv${suffix}/{key}` as const;
   const target = `/kv${suffix}/${tail.example}`;
@@ -311,6 +323,7 @@ function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) 
       id: `getKey${suffix}`,
       method: "GET",
       path,
+      memory: "small",
       summary: "Read a key",
       description:
         "Returns the value as the response body. Reads are linearizable unless `serializable` is set.",
@@ -338,6 +351,7 @@ function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) 
       id: `putKey${suffix}`,
       method: "PUT",
       path,
+      memory: previousValueMemory,
       summary: "Write a key",
       description: "Stores the request body as the value, regardless of its content type.",
       rules: rulesOf(KV.method.put),
@@ -378,6 +392,7 @@ function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) 
       id: `deleteKey${suffix}`,
       method: "DELETE",
       path,
+      memory: previousValueMemory,
       summary: "Delete a key",
       description: "If the key does not exist, the request succeeds and `deleted` is 0.",
       rules: rulesOf(KV.method.deleteRange),

@@ -19,6 +19,7 @@ export const labelOperations = [
     id: "setLabel",
     method: "PUT",
     path: "/label",
+    memory: "small",
     summary: "Set the cluster name and color",
     description:
       "The console shows the name and color on every page, including the sign-in page. If the color is " +
@@ -44,6 +45,7 @@ export const labelOperations = [
     id: "getLabel",
     method: "GET",
     path: "/label",
+    memory: "small",
     summary: "Get the cluster name and color",
     rules: { permission: "user", learner: "refuse" },
     answers: { 200: jsonAnswer("The label.", LabelShape) },
@@ -60,6 +62,7 @@ export const labelOperations = [
     id: "removeLabel",
     method: "DELETE",
     path: "/label",
+    memory: "small",
     summary: "Remove the cluster name and color",
     answers: { 204: { description: "The label was removed, or none was set." } },
     examples: [{ summary: "Remove the label", target: "/label", status: 204 }],

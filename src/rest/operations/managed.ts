@@ -138,6 +138,7 @@ function pauseOperation(verb: "pause" | "resume", summary: string, description: 
     id: `${verb}Managed`,
     method: "POST",
     path: `/managed/${verb}`,
+    memory: "small",
     summary,
     description,
     rules,
@@ -157,6 +158,7 @@ export const managedOperations = [
     id: "getManaged",
     method: "GET",
     path: "/managed",
+    memory: "medium",
     summary: "Get managed mode status",
     description:
       "Returns the intended size, pending actions with their reasons, and recent automatic actions.",
@@ -187,6 +189,7 @@ export const managedOperations = [
     id: "scaleCluster",
     method: "PUT",
     path: "/managed/size",
+    memory: "small",
     summary: "Set the intended size",
     description:
       "Members are removed or added asynchronously. Before you stop surplus members, wait until GET " +
@@ -225,6 +228,7 @@ export const managedOperations = [
     ...memberChange,
     id: "addManagedMember",
     method: "PUT",
+    memory: "small",
     summary: "Add or replace a member by name",
     description:
       "Reserves a place for the member, and returns how to start it. It has joined when GET /managed lists it as a voter.",
@@ -245,6 +249,7 @@ export const managedOperations = [
     ...memberChange,
     id: "removeManagedMember",
     method: "DELETE",
+    memory: "small",
     summary: "Remove a member by name",
     description:
       "Lowers the intended size, and keeps the member out until it is added again. Fails if the cluster would lose " +

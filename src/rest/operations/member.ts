@@ -76,6 +76,7 @@ export const getMember = operation({
   id: "getMember",
   method: "GET",
   path: "/members/{id}",
+  memory: "small",
   summary: "Get member details",
   description:
     "Returns the role, state and resource usage of a member. If the caller has the root role, the " +

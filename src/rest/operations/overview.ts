@@ -280,6 +280,7 @@ export const getOverview = operation({
   id: "getOverview",
   method: "GET",
   path: "/overview",
+  memory: "medium",
   summary: "Get cluster status",
   description:
     "Returns the cluster's health and the status of each member. Polls all members, with a timeout of 1.5 s.",

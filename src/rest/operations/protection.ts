@@ -48,6 +48,7 @@ export const protectionOperations = [
     id: "listProtected",
     method: "GET",
     path: "/protected",
+    memory: "medium",
     summary: "List protected prefixes",
     rules,
     answers: { 200: jsonAnswer("The protected prefixes, in key order.", ProtectedPrefixes) },
@@ -76,6 +77,7 @@ export const protectionOperations = [
         ...common,
         id: `protect${suffix}`,
         method: "PUT",
+        memory: "small",
         summary: "Protect a prefix",
         description:
           "Range deletes that overlap the prefix then require the Keelson-Confirm header. This applies to " +
@@ -92,6 +94,7 @@ export const protectionOperations = [
         ...common,
         id: `unprotect${suffix}`,
         method: "DELETE",
+        memory: "small",
         summary: "Remove the protection of a prefix",
         answers: { 204: { description: "The protection was removed. No keys were changed." } },
         problems: ["bad-base64", "not-found"],

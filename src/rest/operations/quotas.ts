@@ -86,6 +86,7 @@ export const quotaOperations = [
     id: "listQuotas",
     method: "GET",
     path: "/quotas",
+    memory: "large",
     summary: "List quotas and their usage",
     description:
       "Users with the root role see all quotas. Other users see their own quota and the quotas of " +
@@ -103,6 +104,7 @@ export const quotaOperations = [
     id: "setQuota",
     method: "PUT",
     path: "/quotas",
+    memory: "small",
     summary: "Set a quota",
     description: "A limit below the current usage blocks further growth, but does not delete any data.",
     query: {
@@ -138,6 +140,7 @@ export const quotaOperations = [
     id: "removeQuota",
     method: "DELETE",
     path: "/quotas",
+    memory: "small",
     summary: "Remove a quota",
     query: targetParameters,
     answers: { 204: { description: "The quota was removed." } },

@@ -21,6 +21,7 @@ export const getRevision = operation({
   id: "getRevision",
   method: "GET",
   path: "/revision",
+  memory: "small",
   summary: "Find the revision at a point in time",
   rules: { permission: "user", learner: "refuse" },
   query: { at: pointParameter("Defaults to now.") },

@@ -1,6 +1,5 @@
 /** Operations that copy keys, rename them, or undo their changes. They plan their writes as the console does. */
 import { type Static, Type } from "@sinclair/typebox";
-import { Gate } from "../../api/gate";
 import { rulesOf } from "../../api/methods";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
@@ -21,9 +20,6 @@ import { bytesProperties, Decimal, named, oneOf } from "../schemas";
 import { searchDescription, searchOf, sidesOf } from "./browse";
 import { accepted, acceptedAnswer } from "./maintenance";
 import { confirmHeader } from "./protection";
-
-/** Each plan holds up to 64 MiB. */
-const plans = new Gate(2, 32);
 
 const dryRun = field.optionalBoolean("Return the planned changes without writing anything.");
 
@@ -148,6 +144,7 @@ function copyOperation(verb: "copy" | "rename", summary: string, description: st
     ...rewrite,
     id: `${verb}Keys`,
     path: `/keys/${verb}`,
+    memory: "bulk",
     summary,
     description: `${description} ${limits}`,
     body: { kind: "json", schema: CopyRequest },
@@ -158,7 +155,7 @@ function copyOperation(verb: "copy" | "rename", summary: string, description: st
         body: { prefix: "staging/", to: "production/" },
       },
     ],
-    handle(request, services) {
+    async handle(request, services) {
       const { body } = request;
       const access = { services, call: request.call() };
       const selection = selectionOf(body);
@@ -167,12 +164,10 @@ function copyOperation(verb: "copy" | "rename", summary: string, description: st
         renames: verb === "rename",
         overwrite: body.overwrite === true,
       };
-      return plans.pass(async () => {
-        await services.history.catchUp(access.call);
-        const plan = await planCopy(access, selection, options);
-        if (plan instanceof Problem) throw plan;
-        return apply(access, selection.prefix, plan, body.dryRun);
-      }, access.call);
+      await services.history.catchUp(access.call);
+      const plan = await planCopy(access, selection, options);
+      if (plan instanceof Problem) throw plan;
+      return apply(access, selection.prefix, plan, body.dryRun);
     },
   });
 }
@@ -181,6 +176,7 @@ const undoChanges = operation({
   ...rewrite,
   id: "undoChanges",
   path: "/keys/undo",
+  memory: "bulk",
   summary: "Undo the changes between two revisions",
   description:
     "Restores the keys under a prefix to their state at `from`, and deletes keys that were added since. Keys that were " +
@@ -210,22 +206,20 @@ const undoChanges = operation({
       after: ["nameMoment"],
     },
   ],
-  handle(request, services) {
+  async handle(request, services) {
     const { body } = request;
     const access = { services, call: request.call() };
     const prefix = requiredBytes(body, "prefix");
     const keys = body.keys && [...new Set(body.keys.map((one) => toBinaryString(requiredKey(one))))];
     if (keys?.some((key) => !key.startsWith(toBinaryString(prefix))))
       throw new Problem("bad-body", 'All "keys" must start with "prefix".');
-    return plans.pass(async () => {
-      const plan = await planUndo(
-        access,
-        await sidesOf(access, prefix, body.from, body.to),
-        keys?.map(fromBinaryString),
-      );
-      const skipped = plan.modifiedSince + plan.withoutLease + plan.locks;
-      return apply(access, prefix, { ...plan, skipped }, body.dryRun);
-    }, access.call);
+    const plan = await planUndo(
+      access,
+      await sidesOf(access, prefix, body.from, body.to),
+      keys?.map(fromBinaryString),
+    );
+    const skipped = plan.modifiedSince + plan.withoutLease + plan.locks;
+    return apply(access, prefix, { ...plan, skipped }, body.dryRun);
   },
 });
 

@@ -30,6 +30,7 @@ function ending(how: "keep" | "roll-back", id: string, summary: string) {
     id,
     method: "POST",
     path: `/rollbacks/{revision}/${how}`,
+    memory: "small",
     summary,
     rules: rulesOf(KV.method.put),
     write: "local",
@@ -53,6 +54,7 @@ export const rollbackOperations = [
     id: "putWithRollback",
     method: "POST",
     path: "/rollbacks",
+    memory: "small",
     summary: "Put a key with an automatic rollback",
     description:
       "The previous value is restored after a timeout, unless the change is confirmed or the key is written again.",
@@ -104,6 +106,7 @@ export const rollbackOperations = [
     id: "listRollbacks",
     method: "GET",
     path: "/rollbacks",
+    memory: "large",
     summary: "List pending rollbacks",
     rules: { permission: "user", learner: "refuse" },
     answers: {

@@ -23,6 +23,7 @@ export const getSafeToStop = operation({
   id: "getSafeToStop",
   method: "GET",
   path: "/members/{id}/safe-to-stop",
+  memory: "medium",
   summary: "Check whether a member can be stopped",
   description:
     "Stopping a member is safe if the other voting members form a quorum, and the member could restart. " +

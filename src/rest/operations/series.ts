@@ -55,6 +55,7 @@ export const getSeries = operation({
   id: "getSeries",
   method: "GET",
   path: "/series",
+  memory: "large",
   summary: "Get metric history",
   description:
     `Returns up to ${pointsMax} data points per member and metric. Rates are averaged over each ` +

@@ -364,6 +364,7 @@ export const txnOperations = [
     id: "transact",
     method: "POST",
     path: "/txn",
+    memory: "small",
     summary: "Execute a transaction",
     description:
       "All comparisons, including nested ones, are evaluated first. The operations in `then` or `else` are then executed in order, in a single revision. A key cannot be " +

@@ -148,6 +148,7 @@ export const undeleteOperations = [
     id: "listDeletions",
     method: "GET",
     path: "/deletions",
+    memory: "bulk",
     summary: "List recent deletions",
     description:
       "Groups the deletions in the retained history by Kubernetes namespace, by owner, or by prefix and period. " +
@@ -178,6 +179,7 @@ export const undeleteOperations = [
     id: "openDeletion",
     method: "POST",
     path: "/deletion-previews",
+    memory: "bulk",
     summary: "Find a deletion and open it",
     description:
       "Finds the latest deletion of a namespace, key or prefix in the retained history, and otherwise in the " +
@@ -236,6 +238,7 @@ export const undeleteOperations = [
     id: "undelete",
     method: "POST",
     path: "/previews/{id}/undelete",
+    memory: "bulk",
     summary: "Create the missing keys of a deletion",
     description:
       "Never overwrites or deletes a key, so an interrupted request can be repeated. The job's result contains " +
@@ -280,6 +283,7 @@ export const undeleteOperations = [
     id: "listDeletedKeys",
     method: "GET",
     path: "/previews/{id}/deleted-keys",
+    memory: "large",
     summary: "Read the keys of a deletion",
     description:
       "Returns the keys as they were before the deletion, whether or not they exist now. `keelson undelete --into` " +

@@ -27,8 +27,10 @@ import { byteField } from "../../api/http/byte-fields";
 import { operation, type Read, type RestRequest } from "../operation";
 import { choice, decimal, flag, word } from "../parameters";
 import { Problem } from "../../api/http/problem";
+import { eventMemory } from "../../api/memory-needs";
 import { pacer } from "../../api/pacer";
 import { PullStream } from "../../api/pull-stream";
+import { StreamMemory } from "../../api/stream-memory";
 import { checkNotEmpty, keysOfQuery, keysParameters } from "../ranges";
 import * as field from "../fields";
 import { changeProperties, Decimal, named, PreviousKey } from "../schemas";
@@ -294,6 +296,11 @@ async function watch(
     WatchResponseSchema,
     [asked],
     true,
+    new StreamMemory(eventMemory, {
+      caller: call.caller,
+      remote: call.remote,
+      connection: request.connection,
+    }),
   ).start((self) => services.watch.watch(self, call, (error) => (overQuota = error)));
   call.onCancel(() => stream.close());
   const created = await stream.next();
@@ -326,7 +333,7 @@ async function watch(
     },
     body: async (writer) => {
       const out = new MessageWriter(writer, lines);
-      stream.waitsForClient = () => out.stalled > 0;
+      stream.isConsumerBlocked = () => out.stalled > 0;
       const messages = new RevisionMessages(out, start, withPrevious, query);
       const progress = new Heartbeats(out, stream, heartbeatMs);
       // Send the current revision first, so that the client can resume even if it disconnects before the first change.
@@ -404,6 +411,7 @@ export const watchOperations = [
     id: "watch",
     method: "GET",
     path: "/watch",
+    memory: "small",
     summary: "Watch a key or a range",
     description:
       "Streams one message per revision, as server-sent events or, with Accept: application/x-ndjson, as JSON lines. " +

@@ -37,6 +37,7 @@ export const watcherOperations = paths.map(({ suffix, tail }) =>
     id: `listWatchers${suffix}`,
     method: "GET",
     path: `/watchers${suffix}/{key}`,
+    memory: "medium",
     summary: "List the watchers of a key",
     description: "Returns the watches on the key, or on a range that contains it, across all members.",
     rules: { permission: "read", learner: "serve" },

@@ -4,7 +4,6 @@
  */
 import { create, fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
-import { Gate } from "../../api/gate";
 import { emptyBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { safeguardsLevel } from "../../base/feature-level";
@@ -48,7 +47,6 @@ interface MomentRange {
 
 export class MomentService {
   readonly #records: RecordService;
-  readonly #reads = new Gate(4, 100);
 
   constructor(
     private readonly member: MemberWith<"health" | "quotas" | "requests" | "state" | "time">,
@@ -152,11 +150,7 @@ export class MomentService {
    * Reads a range at a moment's revision. Returns fewer than `limit` keys if the response reaches `answerBytesMax`. A
    * moment retains only the keys under its prefix, so a range that goes beyond the prefix is refused.
    */
-  range(name: string, range: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
-    return this.#reads.pass(() => this.#range(name, range, call), call);
-  }
-
-  async #range(name: string, { key, rangeEnd, limit }: MomentRange, call: Call) {
+  async range(name: string, { key, rangeEnd, limit }: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
     const member = this.member;
     checkRead(member, call, key, rangeEnd);
     member.quotas.admitRead(call, key);

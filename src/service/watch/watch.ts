@@ -93,16 +93,23 @@ export class WatchService {
       this.queuedBytes += bytes - queuedBytes;
       queuedBytes = bytes;
     };
+    const resumeWhenDrained = (): void =>
+      void stream.drained().then(() => {
+        queued(0);
+        watching.drained();
+        finishIfIdle(watching, open);
+      });
     const watching: WatchStream = backend.hub.openStream(
       {
         send(message) {
           if (stream.send(message)) return true;
           queued(stream.unsentBytes || message.chunks.reduce((sum, { length }) => sum + length, 0));
-          void stream.drained().then(() => {
-            queued(0);
-            watching.drained();
-            finishIfIdle(watching, open);
-          });
+          resumeWhenDrained();
+          return false;
+        },
+        hasMemoryFor(bytes) {
+          if (stream.hasMemoryFor?.(bytes) !== false) return true;
+          resumeWhenDrained();
           return false;
         },
         waitsForClient: () => stream.waitsForClient?.() ?? watching.paused,

@@ -3,9 +3,9 @@
  * streams no faster than the client reads.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { ByteBudget, clientOf } from "../../base/byte-budget";
 import { countOf } from "../../base/text/format";
 import type { Answer, BodyWriter } from "../../api/http/answer";
+import type { ClientConnection } from "../../api/memory-budget";
 import { bodyGoesOn } from "./connection/connection-deadlines";
 import type { PlainRequest } from "./plain-request";
 import { Problem } from "../../api/http/problem";
@@ -13,36 +13,32 @@ import { whenWritable } from "./write";
 import { Trace } from "../../base/trace";
 import { remoteAddress } from "../remote-address";
 
-/** Limit for all request bodies that are in memory at the same time, in bytes. */
-const bodyBytesHeldMax = 128 * 1024 * 1024;
-
-/** A minimum rate applies from this time after the start of a body. */
-const rateGraceMs = 10_000;
-
-/** How many bytes of request bodies are in memory, over all requests of one API. */
-export interface BodyBudget {
-  readonly bodies: ByteBudget;
-}
-
-export function newBodyBudget(): ByteBudget {
-  return new ByteBudget(bodyBytesHeldMax);
-}
-
 export function tooLarge(bytesMax: number): Problem {
   return new Problem("too-large", `The request body exceeds ${countOf(bytesMax)} bytes.`, {
     headers: { connection: "close" },
   });
 }
 
-function tooSlow(bytesPerSecond: number): Problem {
-  return new Problem(
-    "bad-request",
-    `The request body arrived at less than ${countOf(bytesPerSecond)} bytes per second.`,
-    {
-      fix: "Retry on a faster connection.",
-      headers: { connection: "close" },
-    },
-  );
+function incompleteBody(): Problem {
+  return new Problem("bad-request", "The connection closed before the request body was complete.");
+}
+
+class NodeConnection implements ClientConnection {
+  constructor(private readonly message: IncomingMessage) {}
+
+  get waitsForClient(): boolean {
+    const { complete, readableLength, socket } = this.message;
+    return socket.writableLength > 0 || (!complete && readableLength === 0);
+  }
+
+  get transferredBytes(): number {
+    const { bytesRead, bytesWritten, writableLength } = this.message.socket;
+    return bytesRead + bytesWritten - writableLength;
+  }
+
+  close(): void {
+    this.message.socket.destroy();
+  }
 }
 
 export class NodeRequest implements PlainRequest {
@@ -51,8 +47,11 @@ export class NodeRequest implements PlainRequest {
   constructor(
     readonly message: IncomingMessage,
     readonly response: ServerResponse,
-    readonly budget: BodyBudget,
   ) {}
+
+  get connection(): ClientConnection {
+    return new NodeConnection(this.message);
+  }
 
   get method(): string {
     return this.message.method ?? "GET";
@@ -74,51 +73,26 @@ export class NodeRequest implements PlainRequest {
     return Array.isArray(value) ? value.join(", ") : value;
   }
 
-  readBody(bytesMax: number, bytesPerSecondMin?: number): Promise<Uint8Array> {
-    const {
-      message,
-      budget: { bodies },
-    } = this;
+  readBody(bytesMax: number): Promise<Uint8Array> {
+    const { message } = this;
     if (Number(message.headers["content-length"] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
-    const sender = clientOf("", this.remote);
+    // The connection may have closed while the request waited for memory. No further event would follow.
+    if (message.destroyed) return Promise.reject(incompleteBody());
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = [];
       let bytes = 0;
-      let timer: ReturnType<typeof setTimeout> | undefined;
-      const release = (): void => {
-        clearTimeout(timer);
-        bodies.add(sender, -bytes);
-        bytes = 0;
-      };
-      const fail = (problem: Problem): void => {
-        release();
+      message.on("data", (chunk: Buffer) => {
+        bytes += chunk.length;
+        chunks.push(chunk);
+        if (bytes <= bytesMax) return;
         chunks.length = 0;
         message.removeAllListeners("data");
         message.resume();
-        reject(problem);
-      };
-      // Each byte that arrives extends the deadline.
-      const checkRate = (perSecond: number, creditedBytes: number): void => {
-        if (bytes === creditedBytes) fail(tooSlow(perSecond));
-        else timer = setTimeout(checkRate, (1_000 * (bytes - creditedBytes)) / perSecond, perSecond, bytes);
-      };
-      if (bytesPerSecondMin !== undefined) timer = setTimeout(checkRate, rateGraceMs, bytesPerSecondMin, 0);
-      message.on("data", (chunk: Buffer) => {
-        bytes += chunk.length;
-        bodies.add(sender, chunk.length);
-        chunks.push(chunk);
-        if (bytes > bytesMax) fail(tooLarge(bytesMax));
-        else if (!bodies.admits(sender, 0))
-          fail(new Problem("unavailable", "Too many request bodies are being received concurrently."));
+        reject(tooLarge(bytesMax));
       });
-      message.on("end", () => {
-        release();
-        resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks));
-      });
+      message.on("end", () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks.splice(0))));
       message.on("close", () => {
-        release();
-        if (!message.complete)
-          reject(new Problem("bad-request", "The connection closed before the request body was complete."));
+        if (!message.readableEnded) reject(incompleteBody());
       });
     });
   }
@@ -132,7 +106,7 @@ export class NodeRequest implements PlainRequest {
         yield piece as Buffer;
       }
     } catch {
-      throw new Problem("bad-request", "The connection closed before the request body was complete.");
+      throw incompleteBody();
     }
   }
 

@@ -59,6 +59,7 @@ const columnsAt = (nowMs: number): readonly Column<AuditEntry>[] => [
 
 export const audit: Page = {
   path: "/audit",
+  memory: "large",
   section: "audit",
   permission: "root",
   async render(request) {

@@ -11,7 +11,12 @@ import { plainText } from "../../words";
 import { asCommands, ctl, done, userHref } from "./parts";
 import { trail, userOf } from "./users";
 
-const route = { section: "users", permission: "root", path: "/user/revoke-credentials" } as const;
+const route = {
+  section: "users",
+  permission: "root",
+  path: "/user/revoke-credentials",
+  memory: "small",
+} as const;
 
 function StillAccepted({ of }: { readonly of: readonly RemainingAccess[] }): Html {
   if (of.length === 0) return <p>Nothing else can authenticate as this user.</p>;

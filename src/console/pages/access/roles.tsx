@@ -223,15 +223,17 @@ function grantCommand(request: PageRequest, role: string, form: Slips["form"]): 
 }
 
 export const rolePages: readonly Page[] = [
-  { ...forRoot, path: "/roles", render: (request) => listContent(request) },
+  { ...forRoot, path: "/roles", memory: "large", render: (request) => listContent(request) },
   {
     ...forRoot,
     path: "/role",
+    memory: "large",
     render: (request) => roleContent(request, roleOf(request, request.query.text("name"))),
   },
   {
     ...forRoot,
     path: "/role/delete",
+    memory: "small",
     changes: "users",
     render(request) {
       const { name } = roleOf(request, request.query.text("name"));
@@ -263,6 +265,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/roles",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
@@ -276,6 +279,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/grant",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
@@ -302,6 +306,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/revoke",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
@@ -319,6 +324,7 @@ export const roleActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/role/delete",
+    memory: "small",
     changes: "users",
     async run(request) {
       const role = roleOf(request, request.form.text("name")).name;

@@ -18,6 +18,7 @@ import { accountTitle, trail } from "./users";
 
 export const tester: Page = {
   path: "/users/test",
+  memory: "small",
   section: "users",
   // Users without the role root may only ask about themselves.
   permission: "user",

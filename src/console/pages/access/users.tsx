@@ -378,17 +378,25 @@ export async function grantRole(
 }
 
 export const userPages: readonly Page[] = [
-  { ...forRoot, path: "/users", render: listContent },
-  { ...forRoot, path: "/users/add", changes: "users", render: (request) => addContent(request) },
+  { ...forRoot, path: "/users", memory: "large", render: listContent },
+  {
+    ...forRoot,
+    path: "/users/add",
+    memory: "small",
+    changes: "users",
+    render: (request) => addContent(request),
+  },
   {
     ...forRoot,
     path: "/user",
+    memory: "small",
     render: (request) => userContent(request, userOf(request, request.query.text("name"))),
   },
-  { ...forRoot, path: "/account", permission: "user", render: accountContent },
+  { ...forRoot, path: "/account", memory: "small", permission: "user", render: accountContent },
   {
     ...forRoot,
     path: "/user/delete",
+    memory: "small",
     changes: "users",
     render(request) {
       const { name } = userOf(request, request.query.text("name"));
@@ -420,6 +428,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/users/add",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
@@ -456,6 +465,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/grant",
+    memory: "small",
     changes: "users",
     async run(request) {
       const user = userOf(request, request.form.text("name"));
@@ -471,6 +481,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/revoke",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
@@ -484,6 +495,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/password",
+    memory: "small",
     changes: "root",
     async run(request) {
       const { form, services, call } = request;
@@ -509,6 +521,7 @@ export const userActions: readonly Action[] = [
   {
     ...forRoot,
     path: "/user/delete",
+    memory: "small",
     changes: "users",
     async run(request) {
       const { name } = userOf(request, request.form.text("name"));

@@ -191,11 +191,23 @@ async function disable(request: PostRequest): Promise<Outcome> {
 }
 
 export const wizardPages: readonly Page[] = [
-  { ...forRoot, path: "/users/enable", changes: "root", render: (request) => enableContent(request) },
-  { ...forRoot, path: "/users/disable", changes: "root", render: (request) => disableContent(request) },
+  {
+    ...forRoot,
+    path: "/users/enable",
+    memory: "small",
+    changes: "root",
+    render: (request) => enableContent(request),
+  },
+  {
+    ...forRoot,
+    path: "/users/disable",
+    memory: "small",
+    changes: "root",
+    render: (request) => disableContent(request),
+  },
 ];
 
 export const wizardActions: readonly Action[] = [
-  { ...forRoot, path: "/users/enable", changes: "root", run: enable },
-  { ...forRoot, path: "/users/disable", changes: "root", run: disable },
+  { ...forRoot, path: "/users/enable", memory: "small", changes: "root", run: enable },
+  { ...forRoot, path: "/users/disable", memory: "small", changes: "root", run: disable },
 ];

@@ -25,6 +25,7 @@ import { backupsArea } from "./status";
 export const listPage: Page = {
   ...backupsArea,
   path: "/backups/list",
+  memory: "large",
   async render(request) {
     const { query, services } = request;
     const from = query.text("from")?.trim() || (await services.backups.status()).schedule?.to[0];

@@ -37,6 +37,7 @@ const suggested: BackupSchedule = {
 export const schedulePage: Page = {
   ...backupsArea,
   path: "/backups/schedule",
+  memory: "small",
   async render(request) {
     const { schedule, recipients, version, destinations } = await request.services.backups.status();
     // Saving resumes the listed destinations, so a paused one must be entered on purpose.
@@ -167,6 +168,7 @@ function saveCommands(
 export const saveSchedule: Action = {
   ...backupsArea,
   path: "/backups/schedule",
+  memory: "small",
   async run(request) {
     const { services, call } = request;
     const { values, version } = posted(request);
@@ -210,6 +212,7 @@ const stopCommand = (request: PageRequest) => keelson(request, "backup schedule 
 export const stopPage: Page = {
   ...backupsArea,
   path: "/backups/stop",
+  memory: "small",
   render: (request) => ({
     title: "Stop backups",
     body: (
@@ -230,6 +233,7 @@ export const stopPage: Page = {
 export const stopSchedule: Action = {
   ...backupsArea,
   path: "/backups/stop",
+  memory: "small",
   async run(request) {
     await request.services.backups.removeSchedule(request.call);
     return {

@@ -27,6 +27,7 @@ const shownBackupsMax = 10;
 export const statusPage: Page = {
   ...backupsArea,
   path: "/backups",
+  memory: "small",
   live: true,
   async render(request) {
     const { services, query, origin, nowMs } = request;
@@ -250,6 +251,7 @@ function problemTitleOf({ paused, unrestorable, failing }: DestinationStatus): s
 export const backUpNow: Action = {
   ...backupsArea,
   path: "/backups/now",
+  memory: "small",
   run(request) {
     const { jobs, backups } = request.services;
     const { id } = jobs.start("backup", request.call, (job) => backups.backUp(job));

@@ -28,6 +28,7 @@ function verifyCommand(request: PageRequest, from: string, series: string | unde
 export const startVerification: Action = {
   ...backupsArea,
   path: "/backups/verify",
+  memory: "large",
   worksWithoutQuorum: true,
   run(request) {
     const { form, call } = request;
@@ -46,6 +47,7 @@ export const startVerification: Action = {
 export const verificationPage: Page = {
   ...backupsArea,
   path: "/backups/verification",
+  memory: "small",
   live: true,
   render(request) {
     const { query, services, origin } = request;

@@ -65,6 +65,7 @@ function revOption(request: PageRequest, { before, after }: Sides): string {
 
 export const comparePage: Page = {
   path: "/keys/compare",
+  memory: "large",
   ...forReaders,
   allows: (may, query) => mayAll(may, "read", prefixOf(query)),
   async render(request): Promise<PageContent> {
@@ -230,6 +231,7 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
 
 export const previewUndo: Action = {
   path: "/keys/undo",
+  memory: "bulk",
   changes: "keys",
   ...forReaders,
   async run(request): Promise<Outcome> {

@@ -30,6 +30,7 @@ const isOneKey = ({ prefix, ticked }: Selection): boolean =>
 
 export const copyPages = verbs.map((verb): Page => ({
   path: pathOf(verb),
+  memory: "large",
   ...forReaders,
   allows:
     verb === "Rename"
@@ -40,6 +41,7 @@ export const copyPages = verbs.map((verb): Page => ({
 
 export const copyActions = verbs.map((verb): Action => ({
   path: `${pathOf(verb)}/preview`,
+  memory: "bulk",
   ...forReaders,
   run: (request) => preview(request, verb),
 }));

@@ -292,6 +292,7 @@ function deleteCommands(
 
 export const deleteKeysPage: Page = {
   path: "/keys/delete",
+  memory: "large",
   ...forReaders,
   allows: changesSelection,
   async render(request): Promise<PageContent> {
@@ -331,6 +332,7 @@ export const deleteKeysPage: Page = {
 
 export const deleteKeyPage: Page = {
   path: "/key/delete",
+  memory: "large",
   ...forReaders,
   allows: changesKey,
   async render(request): Promise<PageContent> {
@@ -340,6 +342,7 @@ export const deleteKeyPage: Page = {
 
 export const deleteKeys: Action = {
   path: "/keys/delete",
+  memory: "bulk",
   section: "keys",
   permission: "write",
   async run(request): Promise<Outcome> {

@@ -68,6 +68,7 @@ interface Draft {
 
 export const editKey: Page = {
   path: "/key/edit",
+  memory: "large",
   ...forReaders,
   allows: changesKey,
   async render(request): Promise<PageContent> {
@@ -204,6 +205,7 @@ function Options({
 
 export const newKey: Page = {
   path: "/key/new",
+  memory: "large",
   ...forReaders,
   allows: writesSome,
   render: (request) => newContent(request, queryBytes(request.query, "prefix") ?? new Uint8Array(0)),
@@ -293,6 +295,7 @@ export async function recreationOf({ services, call }: PageRequest, old: KeyValu
 export const previewValue: Action = {
   ...postsValue,
   path: "/key/preview",
+  memory: "large",
   async run(request): Promise<Outcome> {
     const { form, services } = request;
     const typed = form.bytes("key") ?? new Uint8Array(0);
@@ -434,6 +437,7 @@ function putCommands(request: PageRequest, draft: Draft, kv: KeyValue | undefine
 export const reviseValue: Action = {
   ...postsValue,
   path: "/key/revise",
+  memory: "large",
   async run(request): Promise<Outcome> {
     const draft = await draftOf(request);
     const fresh = await request.services.browser.confirm();
@@ -475,6 +479,7 @@ async function save(
 export const saveValue: Action = {
   ...postsValue,
   path: "/key/save",
+  memory: "large",
   async run(request): Promise<Outcome> {
     await request.services.browser.confirm();
     const draft = await draftOf(request);

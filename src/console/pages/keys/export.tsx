@@ -6,7 +6,6 @@ import { exportAnswer } from "../../../bulk/files/export-file";
 import { exportFormats } from "../../../bulk/files/formats";
 import { coversSecrets } from "../../../bulk/store";
 import type { Answer } from "../../../api/http/answer";
-import { listSlots } from "../../../transport/http/list-slots";
 import { Problem } from "../../../api/http/problem";
 import { NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
@@ -21,6 +20,7 @@ import { selectionOf, selectionQuery, selectionText } from "./selection";
 
 export const exportKeys: Page = {
   path: "/keys/export",
+  memory: (query) => (query.has("format") && selectionOf(query).search !== undefined ? "bulk" : "large"),
   ...forReaders,
   allows: readsSelection,
   audited: true,
@@ -33,9 +33,7 @@ export const exportKeys: Page = {
     const revision = asked ?? services.store.revision;
     const format = exportFormats.find((one) => one === query.text("format"));
     if (format !== undefined)
-      return listSlots.answer(request.exchange(), () =>
-        exportAnswer(selectedKeys(request, selection, revision), revision, format),
-      );
+      return exportAnswer(selectedKeys(request, selection, revision), revision, format);
     if (query.has("format")) throw new Problem("bad-parameter", "The format must be json, ndjson or yaml.");
 
     // Search results, and keys at an old revision, are not counted, because that would mean reading all of them.

@@ -57,6 +57,7 @@ export function Stamp({ request, bounds }: { readonly request: PageRequest; read
 
 export const stampPage: Page = {
   path: "/keys/stamp",
+  memory: "small",
   section: "keys",
   permission: "user",
   live: true,

@@ -35,6 +35,7 @@ const changesBytesMax = 1024 * 1024;
 
 export const keyHistory: Page = {
   path: "/key/history",
+  memory: "large",
   ...forReaders,
   allows: readsKey,
   async render(request): Promise<PageContent> {
@@ -308,6 +309,7 @@ async function differenceOf(
 
 export const restoreKey: Page = {
   path: "/key/restore",
+  memory: "large",
   ...forReaders,
   allows: changesKey,
   async render(request): Promise<PageContent> {

@@ -46,6 +46,7 @@ const encodingOptions = Object.entries({
 
 export const importKeysPage: Page = {
   path: "/keys/import",
+  memory: "small",
   ...forReaders,
   allows: writesSome,
   async render(request): Promise<PageContent> {
@@ -127,6 +128,7 @@ function importCommand(request: PageRequest, options: ImportOptions, command = "
 
 export const previewImport: Action = {
   path: "/keys/import/preview",
+  memory: "bulk",
   section: "keys",
   permission: "write",
   bodyBytesMax: importFileBytesMax + 64 * 1024,

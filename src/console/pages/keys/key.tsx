@@ -61,6 +61,7 @@ export function titleOf(key: Uint8Array): string {
 
 export const keyPage: Page = {
   path: "/key",
+  memory: "large",
   ...forReaders,
   allows: readsKey,
   async render(request): Promise<PageContent> {
@@ -348,6 +349,7 @@ function readCommands(request: PageRequest, key: Uint8Array, revision: number | 
 /** Downloads the value without any conversion. */
 export const keyValue: Page = {
   path: "/key/value",
+  memory: "large",
   ...forReaders,
   allows: readsKey,
   async render(request) {

@@ -69,6 +69,7 @@ interface Shown {
 
 export const keys: Page = {
   path: "/keys",
+  memory: "large",
   ...forReaders,
   allows: readsSome,
   async render(request): Promise<PageContent> {
@@ -134,6 +135,7 @@ export const keys: Page = {
 /** Redirects to the export, copy, rename or delete page for the selected keys, depending on the button pressed. */
 export const selectedKeysPage: Page = {
   path: "/keys/selected",
+  memory: "large",
   ...forReaders,
   render({ query }) {
     const action = ["copy", "rename", "delete"].find((name) => name === query.text("do")) ?? "export";

@@ -20,6 +20,7 @@ export function leasePage(
 ): Page {
   return {
     path,
+    memory: "large",
     section,
     permission: "user",
     live: true,

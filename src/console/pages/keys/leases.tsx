@@ -312,6 +312,7 @@ async function revokeContent(request: PageRequest, hasGrown = false): Promise<Pa
 
 const revoke: Action = {
   path: "/leases/:id/revoke",
+  memory: "small",
   section: "leases",
   permission: "lease-write",
   async run(request): Promise<Outcome> {
@@ -355,6 +356,7 @@ function grantContent(request: PageRequest, ttl = "600", problem?: string): Page
 
 const grant: Action = {
   path: "/leases/new",
+  memory: "small",
   section: "leases",
   permission: "user",
   async run(request): Promise<Outcome> {
@@ -383,8 +385,22 @@ const grant: Action = {
 
 export const leasePages: readonly Page[] = [
   list,
-  { path: grant.path, section: "leases", permission: "user", allows: writesSome, render: grantContent },
+  {
+    path: grant.path,
+    memory: "small",
+    section: "leases",
+    permission: "user",
+    allows: writesSome,
+    render: grantContent,
+  },
   one,
-  { path: revoke.path, section: "leases", permission: "user", allows: writesSome, render: revokeContent },
+  {
+    path: revoke.path,
+    memory: "large",
+    section: "leases",
+    permission: "user",
+    allows: writesSome,
+    render: revokeContent,
+  },
 ];
 export const leaseActions: readonly Action[] = [grant, revoke];

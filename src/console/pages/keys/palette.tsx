@@ -34,6 +34,7 @@ function options({ requestId }: PageRequest, results: readonly Result[], next?: 
 
 export const paletteResults: Page = {
   path: "/palette",
+  memory: "large",
   section: "keys",
   permission: "user",
   async render(request) {

@@ -169,6 +169,7 @@ function contentOf(
 
 export const txnPage: Page = {
   path: "/txn",
+  memory: "small",
   section: "txn",
   permission: "read",
   render: (request) => contentOf(request, [blankRow("if"), blankRow("success")]),
@@ -277,10 +278,11 @@ async function run(request: PostRequest): Promise<Outcome> {
 export const txnActions: readonly Action[] = [
   {
     path: "/txn",
+    memory: "large",
     section: "txn",
     permission: "read",
     run: async (request) => ({ kind: "page", content: await edited(request) }),
   },
   // Read permission is enough for a read-only transaction. The store checks each operation.
-  { path: "/txn/run", section: "txn", permission: "read", run },
+  { path: "/txn/run", memory: "large", section: "txn", permission: "read", run },
 ];

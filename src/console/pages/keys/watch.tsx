@@ -64,6 +64,7 @@ function watchedOf(query: Query) {
 
 export const watchPage: Page = {
   path: "/watch",
+  memory: "large",
   section: "watch",
   permission: "read",
   allows: readsSome,

@@ -192,6 +192,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
 
 export const writeKeys: Action = {
   path: "/keys/write",
+  memory: "large",
   section: "keys",
   permission: "write",
   run(request) {

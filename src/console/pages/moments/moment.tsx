@@ -200,6 +200,7 @@ async function versionOf(request: PageRequest): Promise<KeyValue> {
 
 const momentKey: Page = {
   path: "/moment/key",
+  memory: "large",
   section: "moments",
   permission: "read",
   async render(request) {
@@ -239,6 +240,7 @@ const momentKey: Page = {
 
 const momentValue: Page = {
   path: "/moment/value",
+  memory: "large",
   section: "moments",
   permission: "read",
   render: async (request) => download("value", (await versionOf(request)).value),
@@ -247,6 +249,7 @@ const momentValue: Page = {
 const deletePreview: Page = {
   ...forRoot,
   path: "/moment/delete",
+  memory: "small",
   render(request) {
     const moment = momentOf(request);
     const { name, revision, keptBytes } = moment;
@@ -277,6 +280,7 @@ const deletePreview: Page = {
 const deleteMoment: Action = {
   ...forRoot,
   path: "/moment/delete",
+  memory: "small",
   async run(request) {
     const { form, services, call } = request;
     const name = form.text("name") ?? "";
@@ -288,6 +292,7 @@ const deleteMoment: Action = {
 const keepUntil: Action = {
   ...forRoot,
   path: "/moment/until",
+  memory: "small",
   async run(request) {
     const { form, services, call } = request;
     const moment = services.moments.get(form.text("name") ?? "", call);
@@ -307,6 +312,7 @@ export const momentPages: readonly Page[] = [
   momentsPage,
   {
     path: "/moment",
+    memory: "large",
     section: "moments",
     permission: "user",
     render: (request) => content(request, momentOf(request)),

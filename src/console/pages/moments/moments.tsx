@@ -147,6 +147,7 @@ function content(request: PageRequest, typed: Fields, problems?: Partial<Fields>
 
 export const momentsPage: Page = {
   path: "/moments",
+  memory: "small",
   section: "moments",
   permission: "user",
   live: true,
@@ -155,6 +156,7 @@ export const momentsPage: Page = {
 
 export const nameMoment: Action = {
   path: "/moments/name",
+  memory: "small",
   section: "moments",
   permission: "root",
   async run(request) {

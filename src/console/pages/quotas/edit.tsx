@@ -194,6 +194,7 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
 
 export const quotaPage: Page = {
   path: "/space/quota",
+  memory: "small",
   section: "space",
   permission: "root",
   async render(request) {
@@ -213,6 +214,7 @@ export const quotaPage: Page = {
 
 const set: Action = {
   path: "/space/quota/set",
+  memory: "small",
   section: "space",
   permission: "root",
   async run(request) {
@@ -232,6 +234,7 @@ const set: Action = {
 
 const remove: Action = {
   path: "/space/quota/remove",
+  memory: "small",
   section: "space",
   permission: "root",
   async run(request) {

@@ -14,6 +14,7 @@ const rowsMax = 100;
 
 export const quotasPage: Page = {
   path: "/space/quotas",
+  memory: "large",
   section: "space",
   permission: "user",
   live: true,

@@ -25,6 +25,7 @@ const rowsMax = 100;
 export const browsePage: Page = {
   ...forRoot,
   path: "/restore/:id",
+  memory: "large",
   async render(request): Promise<PageContent | Answer> {
     const { services, query } = request;
     const preview = previewOf(request);

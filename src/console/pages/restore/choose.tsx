@@ -96,6 +96,7 @@ const otherProblems: readonly Choice[] = [
 export const choosePage: Page = {
   ...forRoot,
   path: "/restore",
+  memory: (query) => (query.has("wait") ? "bulk" : "large"),
   render(request) {
     const { query } = request;
     if (query.text("source") === "deletion") return deletionContent(request, linkedSearch(request));
@@ -242,6 +243,7 @@ export function opened(preview: Preview, request: PostRequest): Outcome {
 export const openSnapshot: Action = {
   ...forRoot,
   path: "/restore/open",
+  memory: "large",
   worksWithoutQuorum: true,
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
@@ -257,6 +259,7 @@ export const openSnapshot: Action = {
 export const uploadSnapshot: Action = {
   ...forRoot,
   path: "/restore/upload",
+  memory: "large",
   worksWithoutQuorum: true,
   bodyBytesMax: formBytesMax,
   streamed: true,
@@ -275,6 +278,7 @@ export const uploadSnapshot: Action = {
 export const closeSnapshot: Action = {
   ...forRoot,
   path: "/restore/:id/close",
+  memory: "small",
   worksWithoutQuorum: true,
   personal: true,
   run(request): Outcome {

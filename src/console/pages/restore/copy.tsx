@@ -62,6 +62,7 @@ function copyCommands(request: PageRequest, { kind, name, deleteAdded, revision 
 export const snapshotKeyPage: Page = {
   ...forRoot,
   path: "/restore/:id/key",
+  memory: "large",
   async render(request): Promise<PageContent> {
     const { services, query } = request;
     const preview = previewOf(request);
@@ -152,6 +153,7 @@ function KeyFacts({ of }: { readonly of: KeyValue }): Html {
 export const snapshotValue: Page = {
   ...forRoot,
   path: "/restore/:id/value",
+  memory: "large",
   async render(request): Promise<Answer> {
     const found = await request.services.previews.key(
       previewOf(request).id,
@@ -168,6 +170,7 @@ export const snapshotValue: Page = {
 export const copyPage: Page = {
   ...forRoot,
   path: "/restore/:id/copy",
+  memory: "bulk",
   changes: "keys",
   async render(request): Promise<PageContent> {
     const preview = previewOf(request);
@@ -234,6 +237,7 @@ export const copyPage: Page = {
 export const copyKeys: Action = {
   ...forRoot,
   path: "/restore/:id/copy",
+  memory: "bulk",
   changes: "keys",
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;

@@ -35,6 +35,7 @@ function faultOf(search: Search): Failure | undefined {
 export const findDeletion: Action = {
   ...forRoot,
   path: "/restore/find",
+  memory: "bulk",
   async run(request): Promise<Outcome> {
     const search = searchIn(request.form);
     const rejected = async (failure: Failure): Promise<Outcome> => ({

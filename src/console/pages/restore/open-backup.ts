@@ -15,6 +15,7 @@ import { latest, type Rejected } from "./from-backups";
 export const openBackup: Action = {
   ...forRoot,
   path: "/backups/open",
+  memory: "large",
   worksWithoutQuorum: true,
   async run(request) {
     const [from, point = "", name, series] = ["from", "point", "name", "series"].map(

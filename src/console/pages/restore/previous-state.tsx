@@ -68,6 +68,7 @@ export function PreviousStates({ request }: { readonly request: PageRequest }): 
 export const discardPage: Page = {
   ...forRoot,
   path: "/restores/:id/confirm",
+  memory: "small",
   render(request): PageContent {
     const found = undoable(request).find(({ id }) => id === request.path["id"]);
     if (found === undefined)
@@ -98,6 +99,7 @@ export const discardPage: Page = {
 export const discardState: Action = {
   ...forRoot,
   path: "/restores/:id/confirm",
+  memory: "small",
   async run(request): Promise<Outcome> {
     const { services, path, call } = request;
     const { id, done } = await services.restores.confirm(path["id"] ?? "", call);

@@ -43,6 +43,7 @@ const words: Readonly<Record<string, { readonly title: string; readonly failed: 
 export const progressPage: Page = {
   ...forRoot,
   path: "/restore/:id/progress",
+  memory: "small",
   live: true,
   render(request): PageContent {
     const { services, query, nowMs } = request;
@@ -260,6 +261,7 @@ function SkippedKeys({ text, first }: { readonly text: string; readonly first: r
 export const cancelWork: Action = {
   ...forRoot,
   path: "/restore/:id/cancel",
+  memory: "small",
   worksWithoutQuorum: true,
   run(request): Outcome {
     const preview = previewOf(request);

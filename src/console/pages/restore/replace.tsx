@@ -151,6 +151,7 @@ async function replaceContent(
 export const replacePage: Page = {
   ...forRoot,
   path: "/restore/:id/replace",
+  memory: "large",
   changes: "keys",
   render(request) {
     const { origin } = previewOf(request);
@@ -165,6 +166,7 @@ export const replacePage: Page = {
 export const replaceStore: Action = {
   ...forRoot,
   path: "/restore/:id/replace",
+  memory: "small",
   changes: "keys",
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;

@@ -35,6 +35,7 @@ function undeleteCommands(request: PageRequest): Command[] {
 export const undeletePage: Page = {
   ...forRoot,
   path: "/restore/:id/undelete",
+  memory: "bulk",
   async render(request): Promise<PageContent | Answer> {
     const { services, call } = request;
     const preview = previewOf(request);
@@ -193,6 +194,7 @@ function Plan({ of: { counts, create, skipped, cautions, notes } }: { readonly o
 export const undeleteKeys: Action = {
   ...forRoot,
   path: "/restore/:id/undelete",
+  memory: "bulk",
   changes: "keys",
   async run(request): Promise<Outcome> {
     const preview = previewOf(request);

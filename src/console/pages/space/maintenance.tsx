@@ -85,6 +85,7 @@ async function chosenTarget(
 const compactPreview: Page = {
   ...forRoot,
   path: "/space/compact",
+  memory: "small",
   render: (request) => preview(request, request.query.text("to")),
 };
 
@@ -129,6 +130,7 @@ async function preview(request: PageRequest, given: string | undefined): Promise
 const compactGain: Page = {
   ...forRoot,
   path: "/space/compact/gain",
+  memory: "large",
   live: true,
   render: async (request) => ({
     title: "Compaction estimate",
@@ -224,6 +226,7 @@ async function consequences(request: PageRequest, revision: number): Promise<Htm
 const compact: Action = {
   ...forRoot,
   path: "/space/compact",
+  memory: "small",
   async run(request) {
     const { form, services, call } = request;
     const revision = form.text("revision");
@@ -251,6 +254,7 @@ const compact: Action = {
 const defragmentPreview: Page = {
   ...forRoot,
   path: "/space/defragment",
+  memory: "small",
   render(request) {
     const { services, call, origin } = request;
     const { databaseBytes, databaseBytesInUse } = services.space.own(call);
@@ -293,6 +297,7 @@ const defragmentPreview: Page = {
 const defragment: Action = {
   ...forRoot,
   path: "/space/defragment",
+  memory: "small",
   worksWithoutQuorum: true,
   run(request) {
     const {

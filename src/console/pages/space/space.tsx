@@ -29,6 +29,7 @@ const figures = {
 
 export const spacePage: Page = {
   path: "/space",
+  memory: "large",
   section: "space",
   permission: "root",
   live: true,

@@ -50,6 +50,7 @@ export const listAudit = operation({
   id: "listAudit",
   method: "GET",
   path: "/audit",
+  memory: "large",
   summary: "Read the audit log",
   description:
     "Returns recent entries from all members, newest first. Each member retains the last 1,000 logins, 1,000 " +

@@ -13,6 +13,7 @@ const getAuth = operation({
   id: "getAuth",
   method: "GET",
   path: "/auth",
+  memory: "small",
   summary: "Get the authentication status",
   rules: rulesOf(Auth.method.authStatus),
   answers: {
@@ -44,6 +45,7 @@ export const authenticationOperations = [
     id: "enableAuth",
     method: "POST",
     path: "/auth/enable",
+    memory: "small",
     summary: "Enable authentication",
     description:
       "Requires a user named root that has the root role. Takes effect immediately on all members: open watches are " +
@@ -62,6 +64,7 @@ export const authenticationOperations = [
     id: "disableAuth",
     method: "POST",
     path: "/auth/disable",
+    memory: "small",
     summary: "Disable authentication",
     description:
       "Users and roles are retained. Any etcd client can then read and write all keys. The REST API then requires " +

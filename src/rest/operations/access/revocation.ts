@@ -26,6 +26,7 @@ export const revokeCredentials = operation({
   id: "revokeCredentials",
   method: "POST",
   path: "/users/{user}/revoke-credentials",
+  memory: "small",
   summary: "Revoke a user's credentials",
   description:
     "Ends the user's login tokens, console sessions and open streams, and revokes the certificates issued from the " +

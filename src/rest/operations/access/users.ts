@@ -76,6 +76,7 @@ const addUser = operation({
   id: "addUser",
   method: "POST",
   path: "/users",
+  memory: "small",
   summary: "Create a user",
   description:
     "Specify either `password` or `noPassword`. Roles are granted after the user is created. If " +
@@ -154,6 +155,7 @@ const testPermission = operation({
   id: "testPermission",
   method: "GET",
   path: "/users/{user}/access",
+  memory: "medium",
   summary: "Test a permission",
   description:
     "Checks whether the user can read or write a key, a prefix or a range when authentication is " +
@@ -209,6 +211,7 @@ export const userOperations = [
     id: "listUsers",
     method: "GET",
     path: "/users",
+    memory: "large",
     summary: "List users",
     rules: rulesOf(Auth.method.userList),
     answers: { 200: jsonAnswer("All users, sorted by name.", UserList) },
@@ -225,6 +228,7 @@ export const userOperations = [
     id: "getUser",
     method: "GET",
     path: "/users/{user}",
+    memory: "medium",
     summary: "Get a user",
     description: "Users without the root role can retrieve only their own account.",
     rules: rulesOf(Auth.method.userGet),
@@ -250,6 +254,7 @@ export const userOperations = [
     id: "deleteUser",
     method: "DELETE",
     path: "/users/{user}",
+    memory: "small",
     summary: "Delete a user",
     description:
       "Immediately invalidates the user's sessions, tokens and certificates from the cluster secret, and cancels their watches.",
@@ -269,6 +274,7 @@ export const userOperations = [
     id: "changePassword",
     method: "PUT",
     path: "/users/{user}/password",
+    memory: "small",
     summary: "Change a user's password",
     description:
       "Invalidates the user's sessions and tokens on all members. As in etcd, this requires the root role, even for " +
@@ -313,6 +319,7 @@ export const userOperations = [
     ...userRole,
     id: "grantRole",
     method: "PUT",
+    memory: "small",
     summary: "Grant a role to a user",
     rules: rulesOf(Auth.method.userGrantRole),
     answers: { 204: { description: "The user has the role." } },
@@ -334,6 +341,7 @@ export const userOperations = [
     ...userRole,
     id: "revokeRole",
     method: "DELETE",
+    memory: "small",
     summary: "Revoke a role from a user",
     rules: rulesOf(Auth.method.userRevokeRole),
     answers: { 204: { description: "The role was revoked." } },
