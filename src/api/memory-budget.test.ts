@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, jest, test } from "bun:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { unauthenticated } from "./caller";
 import { MemoryBudget } from "./memory-budget";
 
@@ -25,7 +25,8 @@ function ask(budget, holder, mebibytes) {
   return request;
 }
 
-const askMany = (budget, holder, mebibytes, length) => Array.from({ length }, () => ask(budget, holder, mebibytes));
+const askMany = (budget, holder, mebibytes, length) =>
+  Array.from({ length }, () => ask(budget, holder, mebibytes));
 const running = (requests) => requests.filter(({ memory }) => memory !== undefined).length;
 
 function connection(waitsForClient) {
@@ -138,7 +139,11 @@ test("transferred memory outlives the request and its connection", async () => {
 });
 
 test("any mix of requests stays within twice the capacity, is served, and returns all memory", async () => {
-  const step = fc.record({ host: fc.nat(11), mebibytes: fc.constantFrom(0.1, 1, 6, 16, 128), end: fc.nat(60) });
+  const step = fc.record({
+    host: fc.nat(11),
+    mebibytes: fc.constantFrom(0.1, 1, 6, 16, 128),
+    end: fc.nat(60),
+  });
   const property = fc.asyncProperty(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
     const budget = new MemoryBudget(128 * mebibyte);
     const requests = [];

@@ -82,30 +82,51 @@ export const storedResultsBytesMax = 256 * 1024 ** 2;
 export const txnResponseBytesMax = 256 * 1024 ** 2;
 export const storedResponseBytesMax = 16 * 1024 ** 2;
 export const txnScanBytesMax = 2 * 1024 ** 3;
-/** The largest response of a single range, if no other large range is being read: half of the memory. */
-export const loneRangeBytesMax = Math.floor(process.constrainedMemory() / 2);
-/**
- * The largest response to a transaction or range delete that this member builds. That takes up to about six times its size.
- * Members differ in it, so it must never decide the effect of a command.
- */
-export const builtTxnBytesMax = Math.floor(loneRangeBytesMax / 5);
-/**
- * A memory limit for responses, summed over all clients. It applies separately to the large ranges that are being built,
- * and to all responses that clients have not read yet (`byte-budget.ts`).
- */
-export const unreadRangeBytesMax = Math.min(2 * 1024 ** 3, Math.floor(process.constrainedMemory() / 4));
+
+/** The limits that follow from the member's memory limit. */
+export function memoryLimitsOf(memoryBytes: number) {
+  const quarterBytes = Math.min(2 * 1024 ** 3, Math.floor(memoryBytes / 4));
+  return {
+    /** The largest response of a single range, if no other large range is being read. */
+    loneRangeBytesMax: Math.floor(memoryBytes / 2),
+    /**
+     * The largest response to a transaction or range delete that this member builds. That takes up to about six times its
+     * size. Members differ in it, so it must never decide the effect of a command.
+     */
+    builtTxnBytesMax: Math.floor(memoryBytes / 10),
+    /**
+     * A memory limit for responses, summed over all clients. It applies separately to the large ranges that are being
+     * built, and to all responses that clients have not read yet (`byte-budget.ts`).
+     */
+    unreadRangeBytesMax: quarterBytes,
+    watchersBytesMax: Math.floor(memoryBytes / 4),
+    /** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
+    requestMemoryBytesMax: quarterBytes,
+    /** The same for the events that REST watches are sending. */
+    eventMemoryBytesMax: Math.floor(quarterBytes / 2),
+    /** How many requests may wait for memory. The connection of each can hold the start of a body. */
+    waitingRequestsMax: Math.min(2_048, Math.floor(memoryBytes / 1024 ** 2)),
+    /** How many REST requests may be open, and as many streams. It bounds the memory that is too little to reserve. */
+    openRequestsMax: Math.min(4_096, Math.floor(memoryBytes / (256 * 1024))),
+  };
+}
+
+export const {
+  loneRangeBytesMax,
+  builtTxnBytesMax,
+  unreadRangeBytesMax,
+  watchersBytesMax,
+  requestMemoryBytesMax,
+  eventMemoryBytesMax,
+  waitingRequestsMax,
+  openRequestsMax,
+} = memoryLimitsOf(process.constrainedMemory());
 /**
  * How many large range reads may be queued before further ones are refused. The same limit applies to queued chunks of
  * streamed ranges. The limit is high because five Kubernetes API servers that start together send several hundred large
  * reads.
  */
 export const waitingRangesMax = 2_000;
-/** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
-export const requestMemoryBytesMax = unreadRangeBytesMax;
-/** The same for the events that REST watches are sending. */
-export const eventMemoryBytesMax = Math.floor(unreadRangeBytesMax / 2);
-/** How many requests may wait for memory. The connection of each can hold the start of a body. */
-export const waitingRequestsMax = Math.min(2_048, Math.floor(process.constrainedMemory() / 1024 ** 2));
 /** A request that has waited this long for memory is refused. It is less than the time allowed for its body. */
 export const requestWaitSecondsMax = 60;
 

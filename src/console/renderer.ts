@@ -2,7 +2,7 @@
 import type { Call } from "../api/call";
 import { Cancelable } from "../api/cancelable";
 import type { Answer } from "../api/http/answer";
-import type { Problem } from "../api/http/problem";
+import { adviceHeaders, type Problem } from "../api/http/problem";
 import { whileLoggedIn } from "../transport/http/access/while-logged-in";
 import { ClicksBySession } from "./clicks";
 import { errorPage } from "./error-page";
@@ -110,7 +110,7 @@ export class Renderer {
     const content = errorPage(problem, request, visit.node.method === "POST");
     const showsCluster =
       visit.isAuthenticated && problem.kind !== "forbidden" && problem.kind !== "unauthorized";
-    const headers = problem.details.headers ?? {};
+    const headers = adviceHeaders(problem);
     return this.document(visit, request, { ...content, headers }, { showsCluster });
   }
 

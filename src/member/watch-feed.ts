@@ -3,7 +3,7 @@
  * other work can run in between.
  */
 import { fromBinaryString } from "../base/bytes";
-import { loneRangeBytesMax } from "../base/limits";
+import { loneRangeBytesMax, watchersBytesMax } from "../base/limits";
 import { contendedBudget, fragmentOverheadBytes } from "../watch/bounds";
 import { type CatchUpScheduler, WatchHub } from "../watch/hub";
 import type { WatchStream } from "../watch/stream";
@@ -45,7 +45,7 @@ export function watchHubOf(
     wake: feed,
     fragmentBytes: member.options.requestBytesMax + fragmentOverheadBytes,
     revisionBytesMax: loneRangeBytesMax / 2,
-    watchersBytesMax: loneRangeBytesMax / 2,
+    watchersBytesMax,
     progressIntervalMs: member.options.watchProgressIntervalMs,
     jitter: () => rng.below(1_000_000) / 1_000_000,
     ...(member.scheduler.isEnabled && { scheduler: fairCatchUp(member, () => hub, clock, fatal) }),

@@ -1,4 +1,5 @@
 /** The page of limits, from the constants that enforce them. */
+import { memoryLimitsOf } from "../base/limits";
 import { bytesOf, countOf, spanOf, written } from "../base/text/format";
 import { code, generatedMark, table } from "../base/text/reference-page";
 import { type FlagName, flagOf } from "../config/flags";
@@ -8,8 +9,7 @@ import { constantOf, sourceText } from "./source";
 type Row = readonly [resource: string, limit: string];
 
 /** The unit follows from the name of the constant. */
-function limit(path: string, name: string): string {
-  const value = constantOf(path, name);
+function formatted(name: string, value: number): string {
   if (/bytes/i.test(name))
     return (
       written(bytesOf(value)).replace(/[\d.]+/, (digits) => String(Number(digits))) +
@@ -19,6 +19,7 @@ function limit(path: string, name: string): string {
   return countOf(value) + (name.includes("Seconds") ? " s" : "");
 }
 
+const limit = (path: string, name: string): string => formatted(name, constantOf(path, name));
 const shared = (name: string): string => limit("base/limits.ts", name);
 const withFlag = (name: FlagName, value = countOf(Number(flagOf(name).fallback))): string =>
   `${value} (${code(`--${name}`)})`;
@@ -122,14 +123,59 @@ function sections(): Record<string, readonly Row[]> {
   };
 }
 
+const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> = {
+  loneRangeBytesMax: "Range response that is built before it is sent",
+  builtTxnBytesMax: "Response to a transaction or range delete, within the fixed limit",
+  unreadRangeBytesMax: "Responses that clients have not read (shared)",
+  watchersBytesMax: "Watchers (shared)",
+  requestMemoryBytesMax: "Running REST and console requests (shared)",
+  eventMemoryBytesMax: "Events that REST watches are sending (shared)",
+  waitingRequestsMax: "Requests that wait for memory (shared)",
+  openRequestsMax: "Open REST requests, and open REST streams",
+};
+
+function memorySection(): string[] {
+  const sizes = [512 * 1024 ** 2, 2 * 1024 ** 3, 8 * 1024 ** 3];
+  const rows = (Object.keys(memoryLimitTexts) as (keyof typeof memoryLimitTexts)[]).map((name) => [
+    memoryLimitTexts[name],
+    ...sizes.map((bytes) => formatted(name, memoryLimitsOf(bytes)[name])),
+  ]);
+  const needs = (name: string): string => limit("api/memory-needs.ts", name);
+  const budget = (name: string): string => limit("api/memory-budget.ts", name);
+  return [
+    "## Memory limits",
+    "These limits follow the member's memory limit, or else the machine's memory.",
+    table(["Resource", ...sizes.map((bytes) => `With ${formatted("bytes", bytes)}`)], rows),
+    "## Memory per request",
+    table(
+      ["Resource", "Limit"],
+      [
+        ["Reserved by an overview or a simple console page", needs("mediumRequestBytes")],
+        ["Reserved by a list, a search, an export or a key's history", needs("largeRequestBytes")],
+        ["Reserved by a copy, rename, undo, undelete or list of deletions", needs("bulkRequestBytes")],
+        ["Reserved for a value in a request body", `${needs("rawBodyFactor")} times its size`],
+        ["Reserved for JSON or a form", `${needs("parsedBodyFactor")} times its size`],
+        ["Wait for memory", shared("requestWaitSecondsMax")],
+        ["Minimum transfer rate of a client while others wait", budget("clientBytesPerSecondMin")],
+        ["Time below that rate", budget("slowSecondsMax")],
+        [
+          "Time below that rate if the waiting requests could fill the budget",
+          budget("crowdedSlowSecondsMax"),
+        ],
+      ],
+    ),
+  ];
+}
+
 export function limitsPage(): string[] {
   return [
     "# Limits",
     generatedMark,
-    "This page lists the fixed limits, and the defaults of those that have a flag. For shared limits, and those that depend on the member's memory, see [Memory](special-cases.md#memory-limits).",
+    "This page lists the limits, and the defaults of those that have a flag. [Memory](special-cases.md#memory-limits) explains shared limits, and what happens when memory is short.",
     ...Object.entries(sections()).flatMap(([heading, rows]) => [
       `## ${heading}`,
       table(["Resource", "Limit"], rows),
     ]),
+    ...memorySection(),
   ];
 }

@@ -2,7 +2,7 @@
 import { ChurnMap } from "../base/churn-map";
 import { InvariantError } from "../base/assert";
 import { refuse, StoreError } from "../base/errors";
-import { requestBytesMaxDefault } from "../base/limits";
+import { openRequestsMax, requestBytesMaxDefault } from "../base/limits";
 import type { Logger } from "../base/log";
 import { freezeMemberId, unfreezeAdvice } from "../base/domain/migration-freeze";
 import { waitIn } from "../base/trace";
@@ -26,11 +26,6 @@ import type { Audit } from "../api/audit";
 import { deniesAccess, requestEvent } from "../transport/http/access/audit-event";
 import { pieceOf } from "./json-pieces";
 import { ProblemShape } from "./schemas";
-
-/** The most requests that are handled at the same time, not counting streams. */
-const requestsMax = 4_096;
-/** The most watches and streamed lists at the same time. */
-const streamsMax = 4_096;
 
 interface RestOptions {
   readonly services: ApiServices;
@@ -219,7 +214,7 @@ export class RestApi {
   #read(operation: Operation, exchange: Exchange): Promise<void> {
     exchange.operation = operation;
     this.#admit(operation, exchange);
-    if (this.#open.size >= requestsMax + this.#streams) {
+    if (this.#open.size >= openRequestsMax + this.#streams) {
       throw new Problem("too-many-requests", "Too many concurrent requests.");
     }
     this.#open.set(exchange, true);
@@ -246,8 +241,10 @@ export class RestApi {
     }
     // The stream limit applies only to reads. A write has already taken effect here, so it must not be
     // refused.
-    if (operation.write === "no" && this.#streams >= streamsMax) {
-      throw new Problem("too-many-requests", "Too many open streams.");
+    if (operation.write === "no" && this.#streams >= openRequestsMax) {
+      throw new Problem("too-many-requests", "Too many open streams.", {
+        fix: "Watch a prefix instead of many keys, use another member, or retry later.",
+      });
     }
     exchange.streaming = true;
     return { ...answer, body: this.#counted(answer.body, answer.status, exchange, operation) };

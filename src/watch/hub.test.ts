@@ -582,6 +582,31 @@ describe("slow watchers", () => {
     expect(seen).toEqual([all, all]);
   });
 
+  test("W24 W25 live and old events wait in the history while the sink has no memory for them", () => {
+    put("a", "old");
+    const clients = [open(), open()];
+    clients[0].create("a");
+    clients[1].create("a", { start: 1 });
+    for (const { reader } of clients) reader.hasMemoryFor = () => false;
+    put("a", "new");
+    settle();
+    const values = () =>
+      clients.map(({ reader }) =>
+        reader.messages.flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv.value).toString())),
+      );
+    expect(values()).toEqual([[], []]);
+    expect(clients.map(({ stream }) => [stream.paused, stream.queued])).toEqual([
+      [true, 0],
+      [true, 0],
+    ]);
+    for (const client of clients) {
+      client.reader.hasMemoryFor = () => true;
+      client.drain();
+    }
+    settle();
+    expect(values()).toEqual([["new"], ["old", "new"]]);
+  });
+
   test("W24 watchers of a full stream retain nothing from a shared scan", () => {
     put("a", "1");
     put("b", "1");

@@ -45,6 +45,7 @@ function live(seed: number, steps: number) {
   const open = () => {
     const checker = new StreamChecker(store);
     const reader = new Reader(pick([Infinity, Infinity, 1, 2, 5]), (message) => checker.received(message));
+    if (below(3) === 0) reader.hasMemoryFor = () => below(3) > 0;
     clients.push({ checker, reader, stream: hub.openStream(reader, nowMs) });
   };
   const createWatcher = ({ checker, stream }: Client) => {

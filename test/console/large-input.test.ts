@@ -28,13 +28,22 @@ beforeAll(async () => {
 afterAll(() => server.kill());
 
 /** Announces a form of this size, and returns the status that arrives before any of it is sent. */
-function statusBeforeBody(path: string, bytes: number, headers: object = {}): Promise<number | undefined> {
+function statusBeforeBody(
+  path: string,
+  bytes: number,
+  headers: object = {},
+  signal?: AbortSignal,
+): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
     const form = { "content-type": "application/x-www-form-urlencoded", "content-length": bytes };
-    const sent = request(url + path, { method: "POST", headers: { ...form, ...headers } }, (response) => {
-      resolve(response.statusCode);
-      sent.destroy();
-    });
+    const sent = request(
+      url + path,
+      { method: "POST", signal, headers: { ...form, ...headers } },
+      (response) => {
+        resolve(response.statusCode);
+        sent.destroy();
+      },
+    );
     sent.on("error", reject).write("a");
   });
 }
@@ -51,15 +60,18 @@ test("a large form is rejected unread if its sender may not write", async () => 
       expect(await statusBeforeBody(path, 4_000_000, basic(user))).toBe(403);
 });
 
-test("slow uploads of large forms do not block another user, and are aborted below a minimum rate", async () => {
-  const ended: (number | undefined)[] = [];
-  const slow = [1, 2].map(async () =>
-    ended.push(await statusBeforeBody("/ui/key/preview", 600_000, basic("writer"))),
+test("slow uploads of large forms do not block another user, and are aborted while others wait", async () => {
+  const stop = new AbortController();
+  let disconnected = 0;
+  // Together they exceed any member's budget.
+  const slow = Array.from({ length: 80 }, () =>
+    statusBeforeBody("/ui/key/preview", 8_000_000, basic("writer"), stop.signal).catch(() => disconnected++),
   );
   const preview = await previewImport([{ key: "import/large", value: "x".repeat(600_000) }]);
-  expect([preview.status, ended]).toEqual([200, []]);
-  await Promise.all(slow);
-  expect(ended).toEqual([400, 400]);
+  expect(preview.status).toBe(200);
+  await Promise.race(slow);
+  expect(disconnected).toBeGreaterThan(0);
+  stop.abort();
 });
 
 const put = (key: string, body: string) =>

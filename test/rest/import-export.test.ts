@@ -310,19 +310,21 @@ test("one user's unfinished uploads do not block the imports of another", async 
   const send = async (user: string) =>
     (await fetch(url, { method: "POST", headers: login(user), body: "apps/a: 1\n" })).status;
   expect(await send("editor")).toBe(200);
-  const outcomes: unknown[] = [];
-  const uploads = Array.from({ length: 6 }, () =>
-    request(url, { method: "POST", headers: login("editor"), agent: false }, ({ statusCode }) =>
-      outcomes.push(statusCode),
-    ).on("error", (error) => outcomes.push(error)),
+  let disconnected = 0;
+  // Without a length, each reserves the memory of the largest file. Together they exceed any member's budget.
+  const uploads = Array.from({ length: 30 }, () =>
+    request(url, { method: "POST", headers: login("editor"), agent: false }).on(
+      "error",
+      () => disconnected++,
+    ),
   );
   try {
-    for (const upload of uploads) upload.write("apps/a: 1\n");
-    await until("two uploads are rejected", () => outcomes.length >= 2);
-    expect(outcomes).toEqual([429, 429]);
+    await Promise.all(uploads.map((upload) => new Promise((sent) => upload.write("apps/a: 1\n", sent))));
     expect(await send("root")).toBe(200);
+    expect(disconnected).toBe(0);
+    await until("the uploads that hold memory are disconnected", () => disconnected > 0);
     for (const upload of uploads) upload.destroy();
-    await until("the user can import again", async () => (await send("editor")) === 200);
+    expect(await send("editor")).toBe(200);
   } finally {
     for (const upload of uploads) upload.destroy();
     await server.stop();

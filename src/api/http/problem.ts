@@ -303,16 +303,20 @@ export function problemOf(error: StoreError, more: ProblemDetails = {}): Problem
   });
 }
 
-/** Headers of a problem's answer. */
-export function problemHeaders(problem: Problem): Record<string, string> {
+/** The headers of a problem's response that do not depend on its format. */
+export function adviceHeaders(problem: Problem): Record<string, string> {
   const { cause } = problem.details;
   const waitMs = cause instanceof QuotaError ? cause.breach.retryAfterMs : undefined;
   const retryAfter =
     waitMs === undefined ? retryAfterSeconds[problem.kind] : String(Math.ceil(waitMs / 1_000));
+  return { ...(retryAfter !== undefined && { "retry-after": retryAfter }), ...problem.details.headers };
+}
+
+/** Headers of a problem's answer. */
+export function problemHeaders(problem: Problem): Record<string, string> {
   return {
     "content-type": "application/problem+json",
     "cache-control": "no-store",
-    ...(retryAfter === undefined ? {} : { "retry-after": retryAfter }),
-    ...problem.details.headers,
+    ...adviceHeaders(problem),
   };
 }

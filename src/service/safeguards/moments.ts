@@ -150,7 +150,11 @@ export class MomentService {
    * Reads a range at a moment's revision. Returns fewer than `limit` keys if the response reaches `answerBytesMax`. A
    * moment retains only the keys under its prefix, so a range that goes beyond the prefix is refused.
    */
-  async range(name: string, { key, rangeEnd, limit }: MomentRange, call: Call): Promise<{ kvs: KeyValue[]; more: boolean }> {
+  async range(
+    name: string,
+    { key, rangeEnd, limit }: MomentRange,
+    call: Call,
+  ): Promise<{ kvs: KeyValue[]; more: boolean }> {
     const member = this.member;
     checkRead(member, call, key, rangeEnd);
     member.quotas.admitRead(call, key);

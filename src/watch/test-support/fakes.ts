@@ -151,6 +151,7 @@ export class ModelStore implements History {
 export class Reader implements WatchSink {
   readonly encoded: EncodedMessage[] = [];
   readonly messages: WatchResponse[] = [];
+  hasMemoryFor = (_bytes: number): boolean => true;
   #room: number;
 
   constructor(
