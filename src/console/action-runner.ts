@@ -1,5 +1,6 @@
 /** Answers POST requests: reads the form, checks its CSRF token, runs the action and records what it did. */
 import type { Answer } from "../api/http/answer";
+import { pacedStart } from "../api/paced-starts";
 import { requestEvent } from "../transport/http/access/audit-event";
 import { announcedBodyBytes, reserveMemory } from "../transport/http/request-memory";
 import { Problem } from "../api/http/problem";
@@ -66,6 +67,7 @@ export class ActionRunner {
       return this.#run(visit, found, { form, ...(node.pieces && { pieces: node.pieces() }) });
     }
     const body = await node.readBody(bytesMax);
+    await pacedStart(visit.call);
     const form = await Form.read(node.header("content-type"), body);
     return (await this.forwarder.action(visit, form, body)) ?? this.#run(visit, found, { form });
   }

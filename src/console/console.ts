@@ -4,6 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { nobody } from "../api/caller";
+import { pacedStart } from "../api/paced-starts";
 import { PlainCall } from "../api/plain-call";
 import { InvariantError } from "../base/assert";
 import { StoreError } from "../base/errors";
@@ -221,11 +222,12 @@ export class Console implements PathHandler {
     if (forwarded !== undefined) return forwarded;
     const memoryBytes = pageMemoryBytes(page, new Query(visit.target.query));
     visit.call.memory = await reserveMemory(visit.node, visit.call, memoryBytes);
-    // Permissions may have changed during the wait.
-    this.#permissions.check(visit.call, page, visit.node.target);
-    const request = this.#renderer.request(visit, parameters);
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
     await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);
+    await pacedStart(visit.call);
+    // Permissions may have changed during these waits.
+    this.#permissions.check(visit.call, page, visit.node.target);
+    const request = this.#renderer.request(visit, parameters);
     const content = await page.render(request);
     // A slow page must not leave the status bar without a recent status.
     await status.refresh(stripAgeMsMax);

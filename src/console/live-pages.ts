@@ -1,6 +1,7 @@
 /** Answers /ui/live: checks the viewer's permissions and renders the `<Live>` elements that `live.ts` sends. */
 import type { Call } from "../api/call";
 import { requestMemory } from "../api/memory-needs";
+import { pacedStart } from "../api/paced-starts";
 import { ownCall } from "../api/plain-call";
 import type { Answer } from "../api/http/answer";
 import { rawTarget } from "../api/http/raw-target";
@@ -108,6 +109,7 @@ export class LivePages {
     };
     const memoryBytes = pageMemoryBytes(found.route, request.query);
     using _memory = await requestMemory.reserve(call, memoryBytes, () => {});
+    await pacedStart(call);
     const content = await found.route.render(request);
     if (!("title" in content)) return undefined;
     return join([strip, content.actions, content.body]).cells.map((cell) => ({

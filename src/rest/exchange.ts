@@ -8,7 +8,8 @@ import type { Idempotency } from "../base/domain/idempotency";
 import { Trace } from "../base/trace";
 import { type Caller, nobody } from "../api/caller";
 import type { ClientConnection, Reservation } from "../api/memory-budget";
-import { bytesNeeded, parsedBodyFactor, rawBodyFactor } from "../api/memory-needs";
+import { bytesNeeded, mediumRequestBytes, parsedBodyFactor, rawBodyFactor } from "../api/memory-needs";
+import { pacedStart } from "../api/paced-starts";
 import { PlainCall } from "../api/plain-call";
 import { basePath } from "../api/paths";
 import type { Operation, RestRequest } from "./operation";
@@ -133,15 +134,20 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     const neededBytes = Math.max(declaredBytes, isRefused ? 0 : bodyFactor * Math.min(bodyBytes, bytesMax));
     if (neededBytes > unreservedBytesMax) this.memory = await reserveMemory(this.plain, this, neededBytes);
     let bytes = noBytes as Uint8Array;
-    if (operation.body !== undefined) bytes = await this.#readBody(operation, bytesMax);
+    if (operation.body !== undefined) bytes = await this.#receiveBody(operation, bytesMax);
     else if (operation.method !== "GET") await this.#checkUnusedBody(operation, bytesMax);
-    this.memory?.shrink(Math.max(declaredBytes, bodyFactor * bytes.length));
+    const usedBytes = Math.max(declaredBytes, bodyFactor * bytes.length);
+    this.memory?.shrink(usedBytes);
+    if (usedBytes >= mediumRequestBytes) await pacedStart(this);
+    if (operation.body?.kind === "raw") this.body = bytes;
+    else if (operation.body !== undefined)
+      this.body = bytes.length === 0 && operation.body.optional === true ? {} : parseJson(bytes);
     this.#readIdempotency(operation, rawTail, bytes);
     this.plain.onClose(() => this.cancel());
   }
 
-  /** Sets `body`, and returns its bytes after decompression. A streamed body is left to the handler. */
-  async #readBody(operation: Operation, bytesMax: number): Promise<Uint8Array> {
+  /** Returns the body after decompression. A streamed body is left to the handler. */
+  async #receiveBody(operation: Operation, bytesMax: number): Promise<Uint8Array> {
     if (this.header("content-range") !== undefined) throw partialBody();
     const coding = this.header("content-encoding");
     let bytes = noBytes as Uint8Array;
@@ -151,11 +157,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
         fix: "Send the body uncompressed.",
       });
     this.requestBytes = bytes.length;
-    if (coding !== undefined) bytes = await decompressed(bytes, coding, bytesMax);
-    const { body } = operation;
-    if (body?.kind !== "json") this.body = bytes;
-    else this.body = bytes.length === 0 && body.optional === true ? {} : parseJson(bytes);
-    return bytes;
+    return coding === undefined ? bytes : decompressed(bytes, coding, bytesMax);
   }
 
   /** Rejects options in a body that the operation would ignore. Other content is accepted, as in earlier releases. */
