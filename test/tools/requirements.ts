@@ -99,6 +99,7 @@ export function systemPlan(files: readonly string[], isFull: boolean): string {
     "  mount and freeze small file systems in the temporary directory",
     "  run examples of the manual and the deployment files in network namespaces",
     "  run kubeadm, kubelets and containerd in namespaces and cgroups",
+    "  limit the memory of a member in a cgroup",
     "  restore a snapshot for another user",
     rootAccess(),
   ].join("\n");

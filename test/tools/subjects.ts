@@ -25,7 +25,8 @@ const wordsBySubject = {
   leases: "/lease /ttl /locks/ compat/services",
   manual: "manual readme rest/tour reference test/generated",
   migration: "migrat etcd-files test/fixtures/etcd/",
-  network: "src/transport/ src/client/ src/proto/ src/api/ test/fuzz/ connections strangers overload",
+  network:
+    "src/transport/ src/client/ src/proto/ src/api/ test/fuzz/ connections strangers overload many-clients",
   operator: "test/faults/everything/ operator-coverage",
   quotas: "quota space scheduling shared-pool full-disk",
   release: "release/ src/build compat/package",

@@ -135,6 +135,7 @@ export const exclusiveFiles: readonly string[] = [
   "test/conformance/integration/transformation.test.ts",
   "test/conformance/kubernetes/storage.test.ts",
   "test/conformance/robustness/matrix.test.ts",
+  "test/faults/many-clients/many-clients.test.ts",
   "test/faults/overload.test.ts",
   "test/faults/scenarios.test.ts",
   "test/faults/stop.test.ts",

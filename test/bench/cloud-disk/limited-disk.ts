@@ -1,16 +1,15 @@
 /** Gives processes the write limits of a cloud disk, each in a cgroup of its own. Needs root. */
 import { existsSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { asRoot, runToEnd } from "../../tools/install";
+import { Cgroup, isCgroupV1 } from "../../tools/cgroup";
 import { sumOf } from "../process-cost";
 
 const writesPerSecond = 3_000;
 const bytesPerSecond = 125e6;
 const sectorBytes = 512;
 
-/** The paths and file formats of cgroup v1 or v2. */
+/** The file formats of cgroup v1 or v2. */
 interface Hierarchy {
-  readonly root: string;
   /** The files of a group that set the limits, and their contents. */
   limits(device: string): Record<string, string>;
   readonly counterFile: string;
@@ -19,7 +18,6 @@ interface Hierarchy {
 }
 
 const version1: Hierarchy = {
-  root: "/sys/fs/cgroup/blkio",
   limits: (device) => ({
     "blkio.throttle.write_iops_device": `${device} ${writesPerSecond}`,
     "blkio.throttle.write_bps_device": `${device} ${bytesPerSecond}`,
@@ -29,7 +27,6 @@ const version1: Hierarchy = {
 };
 
 const version2: Hierarchy = {
-  root: "/sys/fs/cgroup",
   limits: (device) => ({ "io.max": `${device} wiops=${writesPerSecond} wbps=${bytesPerSecond}` }),
   counterFile: "io.stat",
   counter: (device) => new RegExp(`^${device} .*wbytes=(\\d+)`, "m"),
@@ -45,48 +42,39 @@ function diskOf(directory: string): string {
 }
 
 export class LimitedDisks implements Disposable {
-  readonly #hierarchy = existsSync(version1.root) ? version1 : version2;
+  readonly #hierarchy = isCgroupV1("blkio") ? version1 : version2;
   readonly #disk: string;
   readonly #device: string;
-  readonly #groups = new Map<string, string>();
-  readonly #remove = () => this[Symbol.dispose]();
+  readonly #groups = new Map<string, Cgroup>();
 
   constructor(directory: string) {
     this.#disk = diskOf(directory);
     this.#device = readFileSync(join(this.#disk, "dev"), "latin1").trim();
-    process.on("exit", this.#remove);
   }
 
   /** Returns a command prefix that runs the command in the cgroup `name`, which is created on first use. */
   wrapper(name: string): string[] {
-    const processes = join(this.#groups.get(name) ?? this.#create(name), "cgroup.procs");
-    return ["sh", "-c", `echo $$ | ${asRoot().join(" ")} tee "$0" >/dev/null && exec "$@"`, processes];
+    return (this.#groups.get(name) ?? this.#create(name)).wrapper;
   }
 
-  #create(name: string): string {
-    const group = join(this.#hierarchy.root, `keelson-bench-${process.pid}-${name}`);
-    runToEnd([...asRoot(), "mkdir", group]);
+  #create(name: string): Cgroup {
+    const group = new Cgroup("blkio", `keelson-bench-${process.pid}-${name}`);
     this.#groups.set(name, group);
     for (const [file, limit] of Object.entries(this.#hierarchy.limits(this.#device)))
-      runToEnd([...asRoot(), "sh", "-c", 'echo "$0" > "$1"', limit, join(group, file)]);
+      group.write(file, limit);
     return group;
   }
 
   /** Returns the bytes written by the cgroups (`limited`), and the disk's total (`all`). */
   writtenBytes(): { readonly limited: number; readonly all: number } {
     const { counterFile, counter } = this.#hierarchy;
-    const ofGroup = (group: string) =>
-      Number(counter(this.#device).exec(readFileSync(join(group, counterFile), "latin1"))?.[1] ?? 0);
+    const ofGroup = (group: Cgroup) => Number(counter(this.#device).exec(group.read(counterFile))?.[1] ?? 0);
     const sectors = readFileSync(join(this.#disk, "stat"), "latin1").trim().split(/\s+/)[6];
     return { limited: sumOf(this.#groups.values(), ofGroup), all: sectorBytes * Number(sectors) };
   }
 
-  /** A group cannot be removed while it has processes, so any that are left move to the root group. */
   [Symbol.dispose](): void {
-    process.off("exit", this.#remove);
-    const script = 'for id in $(cat "$0/cgroup.procs"); do echo $id > "$1/cgroup.procs"; done; rmdir "$0"';
-    for (const group of this.#groups.values())
-      runToEnd([...asRoot(), "sh", "-c", script, group, this.#hierarchy.root]);
+    for (const group of this.#groups.values()) group[Symbol.dispose]();
     this.#groups.clear();
   }
 }

@@ -1,0 +1,60 @@
+/** Floods a member that has 512 MiB with each REST operation, console page and action that can be large. */
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { join } from "node:path";
+import { isFullLevel } from "../../tools/level";
+import { scratchDir, type Server } from "../../tools/server";
+import { entries, entryOf } from "./entries";
+import { flood, type Load, requestsOf, titleOf } from "./flood";
+import { limitBytes, LimitedMember } from "./limited-member";
+import { lastLoads, loads, mixedLoads } from "./loads";
+import { plainLoadOf } from "./plain-loads";
+import { Scene } from "./scene";
+import { fillStore, type Revisions } from "./store";
+
+let member: LimitedMember;
+let revisions: Revisions;
+const scenes = new WeakMap<Server, Scene>();
+
+beforeAll(async () => {
+  member = new LimitedMember(join(scratchDir("many-clients"), "data"));
+  revisions = await fillStore((await member.running()).url);
+});
+
+afterAll(() => member.remove());
+
+async function check(title: string, ...together: Load[]): Promise<void> {
+  const scene = scenes.getOrInsertComputed(await member.running(), ({ url }) => new Scene(url, revisions));
+  const { faults, statuses, startBytes, peakBytes, durationMs, slowestReadMs } = await flood(
+    member,
+    scene,
+    together,
+  );
+  const [start, peak] = [startBytes, peakBytes].map((bytes) => Math.round(bytes / 1024 ** 2));
+  const counts = Object.entries(statuses).map(([status, count]) => `${count} x ${status}`);
+  console.log(
+    `${title}: ${start} to ${peak} MiB, ${counts.join(", ")}, ${Math.round(durationMs)} ms, ` +
+      `slowest small read ${Math.round(slowestReadMs)} ms`,
+  );
+  expect(faults).toEqual([]);
+}
+
+function declare(some: readonly Load[]): void {
+  for (const load of some)
+    if (isFullLevel || load.isFullOnly !== true) test(titleOf(load), () => check(titleOf(load), load));
+}
+
+const flooded = new Set([...loads, ...lastLoads].flatMap(requestsOf).map(entryOf));
+const others = entries.filter(({ name }) => !flooded.has(name));
+
+test("each operation, page and action has a load or is small", () => {
+  expect(others.filter(({ isSmall }) => !isSmall).map(({ name }) => name)).toEqual([]);
+});
+
+test("the runtime reports the limit of the cgroup", () => {
+  expect(member.reportedLimitBytes()).toBe(limitBytes);
+});
+
+declare(others.filter(({ name }) => name.startsWith("GET ")).map(plainLoadOf));
+declare(loads);
+test("all kinds of loads at once", () => check("all kinds of loads at once", ...mixedLoads));
+declare(lastLoads);
