@@ -1,11 +1,12 @@
 /** Sends the requests of a load at once, and records what happens to them, to small reads and to the member. */
 import { setMaxListeners } from "node:events";
+import type { Agent } from "node:http";
 import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
 import { unescaped } from "../../console/visitor";
 import { GrpcClient } from "../../tools/grpc-client";
 import { isFullLevel } from "../../tools/level";
 import type { LimitedMember } from "./limited-member";
-import { type Payload, type Reply, send, type Sent } from "./requests";
+import { connect, type Payload, type Reply, send, type Sent } from "./requests";
 import type { Scene } from "./scene";
 
 export interface Load {
@@ -24,6 +25,8 @@ export interface Load {
   readonly reads?: "nothing" | (() => (chunk: Buffer) => boolean);
   /** Whether no request may be cut short or refused, at any level. */
   readonly servesAll?: true;
+  /** Below the full level, how long the clients stay at most. Raise it if the load's memory grows slowly. */
+  readonly crowdMs?: number;
   /** Runs when all clients have their response or its headers, and before they disconnect. */
   readonly meanwhile?: (scene: Scene) => Promise<void>;
   /** Whether the load is too slow for CI. */
@@ -41,9 +44,11 @@ export interface Result {
 }
 
 /** Below the full level, the clients disconnect after this time, once a request has succeeded. */
-const shortFloodMs = 500;
+const shortFloodMs = 250;
+/** If no request has succeeded by then, all clients but one disconnect. */
+const crowdMsDefault = 500;
 /** How long clients that read nothing wait for more responses. They may block the others for as long as they stay. */
-const stallMs = isFullLevel ? 15_000 : 1_000;
+const stallMs = isFullLevel ? 5_000 : 250;
 /** These timeouts only detect hangs. */
 const smallReadTimeoutMs = 60_000;
 const floodTimeoutMs = isFullLevel ? 1_200_000 : 240_000;
@@ -59,6 +64,7 @@ export function titleOf(load: Load): string {
 /** The clients of one load. */
 class Clients {
   readonly replies: Reply[] = [];
+  #connections: Agent[] = [];
 
   private constructor(
     readonly load: Load,
@@ -91,30 +97,50 @@ class Clients {
     return ((status === 429 && hasRetryAfter) || status === this.load.loses) && this.load.servesAll !== true;
   }
 
+  async connect(url: string, socketPath: string): Promise<void> {
+    const path = this.load.reads === "nothing" ? socketPath : undefined;
+    this.#connections = await Promise.all(this.requests.map(() => connect(url, path)));
+  }
+
   /** Resolves when the load has lasted long enough. Replies are recorded until `signal` is aborted. */
   async run(url: string, signal: AbortSignal): Promise<void> {
-    const { reads, servesAll } = this.load;
+    const { reads, servesAll, crowdMs = crowdMsDefault } = this.load;
     const served = Promise.withResolvers<void>();
-    const ask = async (request: Sent): Promise<void> => {
-      const reply = await send(
-        url,
-        { ...request, ...(reads && { reads: reads === "nothing" ? reads : reads() }) },
-        signal,
-      );
-      if (!signal.aborted) this.replies.push(reply);
+    const crowdLeaves = new AbortController();
+    const crowdSignal = AbortSignal.any([signal, crowdLeaves.signal]);
+    setMaxListeners(0, crowdSignal);
+    const ask = async (request: Sent, client: number): Promise<void> => {
+      const sent = { ...request, ...(reads && { reads: reads === "nothing" ? reads : reads() }) };
+      const own = client === 0 ? signal : crowdSignal;
+      const reply = await send(url, sent, own, this.#connections.pop());
+      if (own.aborted) return;
+      this.replies.push(reply);
       if (this.#isSuccess(reply)) served.resolve();
     };
     const all = Promise.all(this.requests.map(ask)).then(async () => {
       // The work of other clients may have taken the whole budget. It must become free again.
       while (!signal.aborted && this.replies.every((reply) => this.#isRefusal(reply))) {
         await Bun.sleep(200);
-        await ask(this.requests[0]!);
+        await ask(this.requests[0]!, 0);
       }
     });
-    if (servesAll) await all;
-    else if (reads === "nothing") await Promise.race([all, served.promise]).then(() => Bun.sleep(stallMs));
-    else if (isFullLevel) await all;
-    else await Promise.race([all, Promise.all([served.promise, Bun.sleep(shortFloodMs)])]);
+    const first = Promise.race([all, served.promise]);
+    if (reads === "nothing") return first.then(() => this.#stall(url));
+    if (servesAll || isFullLevel) return all;
+    await Promise.race([all, Bun.sleep(shortFloodMs)]);
+    const timer = setTimeout(() => crowdLeaves.abort(), crowdMs - shortFloodMs);
+    await first;
+    clearTimeout(timer);
+  }
+
+  /** Waits until the member has stopped starting further responses. */
+  async #stall(url: string): Promise<void> {
+    for (let before = -1; this.replies.length > before;) {
+      before = this.replies.length;
+      await Bun.sleep(stallMs);
+      // A blocked member starts no responses either.
+      (await connect(url)).destroy();
+    }
   }
 
   faults(): string[] {
@@ -173,6 +199,7 @@ export async function flood(member: LimitedMember, scene: Scene, loads: readonly
   const killsBefore = member.oomKills();
   const groups: Clients[] = [];
   for (const load of loads) groups.push(await Clients.prepare(load, scene));
+  await Promise.all(groups.map((clients) => clients.connect(scene.url, member.socketPath)));
 
   const [startMs, startBytes] = [performance.now(), member.anonymousBytes()];
   let peakBytes = startBytes;
@@ -192,7 +219,6 @@ export async function flood(member: LimitedMember, scene: Scene, loads: readonly
     // Each load leaves by itself, so that clients that read nothing do not block another load for ever.
     const leave = new AbortController();
     const signal = AbortSignal.any([leave.signal, clientsLeave.signal]);
-    setMaxListeners(0, signal);
     await clients.run(scene.url, signal);
     await clients.load.meanwhile?.(scene).catch(note);
     leave.abort();

@@ -1,7 +1,7 @@
 /** A member in a cgroup with a memory limit and no swap. */
 import { Cgroup, isCgroupV1 } from "../../tools/cgroup";
 import { runToEnd } from "../../tools/install";
-import { type Server, startKeelson } from "../../tools/server";
+import { freePorts, keelsonCommand, keelsonFlags, Server } from "../../tools/server";
 
 export const limitBytes = 512 * 1024 ** 2;
 
@@ -21,13 +21,16 @@ const files = isCgroupV1("memory")
     };
 
 /** The loads write several gigabytes, and nothing is compacted. */
-const flags = [`--quota-backend-bytes=${16 * 1024 ** 3}`];
+const quotaFlag = `--quota-backend-bytes=${16 * 1024 ** 3}`;
 
 export class LimitedMember {
   readonly #group = new Cgroup("memory", `keelson-many-clients-${process.pid}`);
+  /** For clients that stop reading. TCP on loopback would buffer megabytes for each of them in the kernel. */
+  readonly socketPath: string;
   #server: Server | undefined;
 
   constructor(private readonly dataDir: string) {
+    this.socketPath = `${dataDir}.sock`;
     this.#group.write(files.limit, String(limitBytes));
     // The file is missing if the kernel does not account for swap.
     if (this.#group.has(files.swap.file)) this.#group.write(files.swap.file, String(files.swap.bytes));
@@ -36,13 +39,14 @@ export class LimitedMember {
   /** Returns the member's process. Starts one if none runs. */
   async running(): Promise<Server> {
     if (this.#server === undefined || this.#server.exited !== undefined) {
-      const { dataDir } = this;
-      this.#server = await startKeelson({
-        dataDir,
-        flags,
-        wrapper: this.#group.wrapper,
-        readyTimeoutMs: 120_000,
-      });
+      const { dataDir, socketPath } = this;
+      const [port = 0, peerPort = 0] = await freePorts(2);
+      const flags = keelsonFlags(dataDir, port, peerPort).map((flag) =>
+        flag.endsWith(`:${port}`) ? `${flag},unix://${socketPath}` : flag,
+      );
+      const command = [...this.#group.wrapper, ...keelsonCommand(), ...flags, quotaFlag];
+      this.#server = new Server("keelson", command, port, dataDir, `${dataDir}.log`, {});
+      await this.#server.ready(120_000);
     }
     return this.#server;
   }

@@ -8,6 +8,12 @@ import { document, feedEvents, largestSetup } from "./store";
 const api = "/api/v1";
 const base64 = (text: string): string =>
   Buffer.from(text).toBase64({ alphabet: "base64url", omitPadding: true });
+/** The prefix of operations that take seconds for the whole store. In CI, it has 16,500 pods. */
+const wide = isFullLevel ? "/" : "/registry/pods/team-1";
+/** The whole store is more than one copy may write. */
+const copied = isFullLevel ? "/registry/" : wide;
+/** Long enough for the first request of any load to finish. */
+const untilServed = { crowdMs: 120_000 };
 const largest = "/large/largest/0";
 
 function raw(content: string | Uint8Array): Payload {
@@ -98,19 +104,27 @@ const history = get(
   `${api}/history//versions?limit=1000`,
   `${api}/history64/${base64("/versions")}?limit=1000`,
 );
-const exported = get(100, ...["ndjson", "json", "yaml"].map((format) => `${api}/export?format=${format}`));
+const exported = get(
+  100,
+  ...["ndjson", "json", "yaml"].map((format) => `${api}/export?prefix=${wide}&format=${format}`),
+);
 const largeDiff = get(100, `${api}/keys/diff?prefix=/large/&from=2&limit=1000`);
 const largeTxn = post(100, "/txn", { then: [{ get: { prefix: "/large/", limit: 10_000 } }] });
 const resuming = get(400, `${api}/watch?prefix=/feed/&after={feed}`);
-const deletions = { ...get(24, `${api}/deletions?limit=100`), name: "C2: GET /api/v1/deletions" };
+const deletions = {
+  ...get(24, `${api}/deletions?limit=100`),
+  ...untilServed,
+  name: "C2: GET /api/v1/deletions",
+};
 const editor = get(200, "/ui/key/edit?k=/editable");
 const importPreview: Load = {
+  ...untilServed,
   name: "C3: POST /api/v1/import?dryRun=true",
   send: `POST ${api}/import?dryRun=true&format=ndjson&limit=1000`,
   clients: 8,
   body: () => raw(importFile()),
 };
-const copyPreview = post(40, "/keys/copy", { prefix: "/registry/", to: "/copy/", dryRun: true });
+const copyPreview = post(40, "/keys/copy", { prefix: copied, to: "/copy/", dryRun: true });
 const largePut: Load = {
   send: [`PUT ${api}/kv//written?prev=true`, `PUT ${api}/kv64/${base64("/written")}?prev=true`],
   clients: 300,
@@ -138,18 +152,18 @@ const restReads: readonly Load[] = [
   unread(largeList),
   longList,
   unread(longList),
-  get(100, `${api}/keys?prefix=/registry/&limit=10000&sort=value&order=descend`),
-  { ...get(100, `${api}/keys?prefix=/`), headers: { accept: "application/x-ndjson" } },
+  get(100, `${api}/keys?prefix=/registry/&limit=10000&sort=value&order=desc`),
+  { ...get(100, `${api}/keys?prefix=${wide}`), headers: { accept: "application/x-ndjson" } },
   exported,
   unread(get(200, `${api}/export?prefix=/large/`)),
-  get(100, `${api}/export?prefix=/registry/&search=web&values=true`),
+  get(100, `${api}/export?prefix=${wide}&search=web&values=true`),
   get(
     200,
     `${api}/keys/level?prefix=/registry/pods/team-1/&limit=1000`,
     `${api}/keys/level?prefix=/large/largest/`,
   ),
   get(100, `${api}/keys/search?search=web&values=true&sort=size&limit=1000`),
-  get(100, `${api}/keys/diff?prefix=/registry/&from=filled&limit=1000`),
+  get(100, `${api}/keys/diff?prefix=${wide}&from=filled&limit=1000`),
   largeDiff,
   unread(largeDiff),
   history,
@@ -178,7 +192,7 @@ const dryRuns: readonly Load[] = [
   importPreview,
   copyPreview,
   post(40, "/keys/rename", { prefix: "/large/", to: "/renamed/", dryRun: true }),
-  post(40, "/keys/undo", { prefix: "/", from: "filled", dryRun: true }),
+  post(40, "/keys/undo", { prefix: wide, from: "filled", dryRun: true }),
   { ...largeTxn, name: "POST /api/v1/txn with a large result" },
   { ...unread(largeTxn), name: "POST /api/v1/txn with a large result, never read" },
   post(100, "/apply", { setup: largestSetup(), dryRun: true, prune: true }),
@@ -198,14 +212,18 @@ const pages: readonly Load[] = [
   get(100, "/ui/keys/delete?prefix=/registry/"),
   get(200, "/ui/key/delete?k=/versions"),
   unread(get(100, "/ui/keys/export?prefix=/large/&format=json")),
-  get(100, "/ui/keys/export?prefix=/registry/&find=web&values"),
+  get(100, `/ui/keys/export?prefix=${wide}&find=web&values&format=json`),
   get(100, "/ui/keys/copy?prefix=/registry/&find=web", "/ui/keys/rename?prefix=/registry/&find=web"),
-  get(100, "/ui/keys/compare?prefix=/&from=filled", "/ui/keys/compare?prefix=/versions&from={versions}"),
+  get(
+    100,
+    `/ui/keys/compare?prefix=${wide}&from=filled`,
+    "/ui/keys/compare?prefix=/versions&from={versions}",
+  ),
   get(100, "/ui/watch?prefix=/&after={versions}"),
   get(100, "/ui/watch?prefix=/bulk/&after={filled}"),
   get(100, "/ui/leases?sort=keys", "/ui/leases/{lease}", "/ui/leases/{lease}/revoke"),
   get(100, "/ui/locks"),
-  get(100, "/ui/keys/stamp?prefix=/&since={filled}"),
+  get(100, "/ui/keys/stamp?prefix=/"),
   get(100, "/ui/palette?find=web"),
   get(100, "/ui/rollbacks"),
   get(100, "/ui/moment?name=filled&prefix=/large/largest/"),
@@ -234,7 +252,7 @@ const pages: readonly Load[] = [
   },
 ];
 
-const editedValue = (): Fields => ({ key: "/editable", value: document(1_000_000, 1) });
+const editedValue = (): Fields => ({ key: "/editable", base: "{editable}", value: document(1_000_000, 1) });
 const txnForm = (): Fields =>
   Object.fromEntries(
     Array.from({ length: 16 }, (_, at) => [
@@ -247,15 +265,15 @@ const forms: readonly Load[] = [
   submit(100, "/key/preview", editedValue),
   submit(100, "/key/revise", editedValue),
   submit(8, "/keys/import/preview", () => ({ file: new File([importFile()], "keys.ndjson") })),
-  submit(40, "/keys/copy/preview", () => ({ selection: "prefix=/registry/", to: "/copy/" })),
+  submit(40, "/keys/copy/preview", () => ({ selection: `prefix=${copied}`, to: "/copy/" })),
   submit(40, "/keys/rename/preview", () => ({ selection: "prefix=/large/", to: "/renamed/" })),
-  submit(40, "/keys/undo", () => ({ prefix64: base64("/"), from: "filled", to: "now", undo: "all" })),
+  submit(40, "/keys/undo", () => ({ prefix64: base64(wide), from: "filled", to: "now", undo: "all" })),
   submit(100, "/txn", () => ({
     "success-0-kind": "put",
     "success-0-key": "/form",
     "success-0-value": document(400_000),
   })),
-  submit(100, "/txn/run", txnForm),
+  { ...submit(100, "/txn/run", txnForm), succeeds: [303] },
   // The count is not typed in, so the keys are counted again and not deleted.
   {
     ...submit(100, "/keys/delete", () => ({
@@ -310,7 +328,7 @@ const writes: readonly Load[] = [
     "/maintenance/hashes",
     "/maintenance/defragment",
   ].map((target) => slow(starts({ send: `POST ${api}${target}`, clients: 8 }))),
-  { ...post(1_000, "/locks/contended", { ttl: 600, waitSeconds: 1 }), loses: 409 },
+  { ...post(300, "/locks/contended", { ttl: 600, waitSeconds: 1 }), loses: 409 },
   starts({ send: "POST /ui/keys/write", clients: 6, body: confirmations }),
   starts(submit(40, "/restore/{deletion}/undelete", () => ({}))),
   starts(
@@ -356,7 +374,7 @@ async function replacement(scene: Scene): Promise<Payload> {
     "GET",
     `/previews/${await scene.value("preview")}`,
   );
-  return scene.form({ confirmation: "restore", fingerprint });
+  return scene.form({ confirmation: "replace", fingerprint });
 }
 
 /** These remove or replace what other loads need. */
@@ -390,4 +408,4 @@ export const mixedLoads: readonly Load[] = [
   editor,
   submit(100, "/key/preview", editedValue),
   largePut,
-];
+].map((load) => ({ ...load, ...untilServed }));

@@ -15,8 +15,16 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/(?<=^\/ui\/moment\/delete)$/, "?name=filled"],
 ];
 
-/** These redirect, or need a state that a single member without backups does not have. */
-const otherStatuses: Readonly<Record<string, number>> = {};
+/** These redirect, or need a state that a single member without a label, backups or restores does not have. */
+const otherStatuses: Readonly<Record<string, number>> = {
+  "GET /api/v1/label": 404,
+  "GET /api/v1/backups": 404,
+  "GET /api/v1/backups/schedule": 404,
+  "GET /ui/keys/selected": 303,
+  "GET /ui/backups/verification": 404,
+  "GET /ui/restores/:id/confirm": 404,
+  "GET /ui/login": 303,
+};
 
 export function plainLoadOf({ name, target }: Entry): Load {
   const filled = replacements.reduce((text, [pattern, value]) => text.replace(pattern, value), target);

@@ -1,5 +1,5 @@
 /** HTTP clients. Each request of a flood has its own connection, as `fetch` would limit their number. */
-import { request } from "node:http";
+import { Agent, request } from "node:http";
 
 export interface Payload {
   readonly bytes: Uint8Array;
@@ -26,19 +26,38 @@ export interface Reply {
 
 const keptCharactersMax = 64 * 1024;
 
+/**
+ * Opens a connection, and waits until the member has accepted it. A busy member accepts connections slowly, so requests
+ * on new ones would not be concurrent.
+ */
+export async function connect(url: string, socketPath?: string): Promise<Agent> {
+  const agent = new Agent({ keepAlive: true, ...(socketPath !== undefined && { socketPath }) });
+  const { promise, resolve } = Promise.withResolvers<unknown>();
+  // An error shows again in the next request.
+  request(`${url}/version`, { agent }, (response) => response.resume().on("close", resolve))
+    .on("error", resolve)
+    .end();
+  await promise;
+  return agent;
+}
+
 /** A client that reads nothing stays connected until `signal` is aborted. */
-export function send(url: string, sent: Sent, signal: AbortSignal): Promise<Reply> {
+export function send(
+  url: string,
+  sent: Sent,
+  signal: AbortSignal,
+  agent = new Agent({ keepAlive: true }),
+): Promise<Reply> {
   const { promise, resolve } = Promise.withResolvers<Reply>();
-  const { method, target, bytes, reads } = sent;
+  const { method, target, headers, bytes, reads } = sent;
   const broken = (error: Error): void => resolve({ status: 0, hasRetryAfter: false, text: error.message });
-  const headers = { connection: "keep-alive", ...sent.headers };
-  const client = request(url + target, { method, headers, agent: false, signal }, (response) => {
+  const client = request(url + target, { method, headers, agent, signal }, (response) => {
     const status = response.statusCode!;
     let text = "";
     const answered = (): void => resolve({ status, hasRetryAfter: "retry-after" in response.headers, text });
     const finish = (): void => {
       answered();
-      client.destroy();
+      agent.destroy();
     };
     response.on("error", broken);
     if (reads === "nothing" && status < 300) return answered();

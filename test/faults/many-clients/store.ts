@@ -18,6 +18,8 @@ export interface Revisions {
   readonly huge: number;
   /** The first version of /versions. */
   readonly versions: number;
+  /** The only version of /editable. */
+  readonly editable: number;
 }
 
 /** The changes below /feed/, of 10 KB each. Every resuming watcher reads them all. */
@@ -71,7 +73,6 @@ async function writeLargeValues(writer: Writer): Promise<number> {
   const [medium, largest] = [document(200_000), document(1_400_000)];
   await repeat(60, 4, (at) => writer.txn(put(`/large/medium/${at}`, medium)));
   await repeat(12, 2, (at) => writer.txn(put(`/large/largest/${at}`, largest)));
-  await writer.txn(put("/editable", document(1_000_000)));
   const first = await writer.txn(put("/versions", largest));
   for (let version = 1; version < 20; version++)
     await writer.txn(put("/versions", document(1_400_000, version)));
@@ -108,6 +109,7 @@ export async function fillStore(url: string): Promise<Revisions> {
   const writer = new Writer(new GrpcClient(url));
   await fillRegistry(writer.client, 100_000);
   const versions = await writeLargeValues(writer);
+  const editable = await writer.txn(put("/editable", document(1_000_000)));
   await writeLeases(writer);
   const object = pod("web", "web:1.9");
   await writer.inBatches(20_000, (at) => put(`/bulk/team-${at % 20}/web-${at}`, object));
@@ -136,5 +138,5 @@ export async function fillStore(url: string): Promise<Revisions> {
   const event = "x".repeat(10_000);
   await repeat(feedEvents, 50, (at) => writer.txn(put(`/feed/${at % 100}`, event)));
   writer.client.close();
-  return { filled, feed, huge, versions };
+  return { filled, feed, huge, versions, editable };
 }
