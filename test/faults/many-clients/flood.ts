@@ -128,6 +128,8 @@ class Clients {
     if (reads === "nothing") return first.then(() => this.#stall(url));
     if (servesAll || isFullLevel) return all;
     await Promise.race([all, Bun.sleep(shortFloodMs)]);
+    // If the winner disconnected, no other request could succeed.
+    if (this.load.loses !== undefined) return first;
     const timer = setTimeout(() => crowdLeaves.abort(), crowdMs - shortFloodMs);
     await first;
     clearTimeout(timer);

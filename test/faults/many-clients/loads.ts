@@ -287,7 +287,7 @@ const forms: readonly Load[] = [
 
 /** Gives each client a large value of its own to delete. */
 async function deletable(scene: Scene): Promise<Payload> {
-  const value = document(1_400_000);
+  const value = "x".repeat(1_400_000);
   for (let at = 0; at < deleters; at++)
     await scene.rest("POST", "/txn", { then: [{ put: { key: `/doomed/${at}`, value } }] });
   return { bytes: new Uint8Array(0), headers: {} };
