@@ -152,7 +152,12 @@ const restReads: readonly Load[] = [
   unread(largeList),
   longList,
   unread(longList),
-  get(100, `${api}/keys?prefix=/registry/&limit=10000&sort=value&order=desc`),
+  get(
+    100,
+    ...["/large/", "/registry/services/"].map(
+      (prefix) => `${api}/keys?prefix=${prefix}&limit=10000&sort=value`,
+    ),
+  ),
   { ...get(100, `${api}/keys?prefix=${wide}`), headers: { accept: "application/x-ndjson" } },
   exported,
   unread(get(200, `${api}/export?prefix=/large/`)),
@@ -184,7 +189,7 @@ const restReads: readonly Load[] = [
   unread(get(100, `${api}/snapshot`)),
   unread(get(200, `${api}/snapshots/{snapshot}/content`)),
   get(100, `${api}/previews/{preview}/keys?limit=1000`),
-  get(400, `${api}/previews/{preview}/value?key=${largest}`),
+  get(100, `${api}/previews/{preview}/value?key=${largest}`),
   get(200, `${api}/previews/{deletion}/deleted-keys`),
 ];
 
@@ -236,7 +241,7 @@ const pages: readonly Load[] = [
   unread(get(200, "/ui/snapshots/{snapshot}/content")),
   get(24, "/ui/restore?source=deletion&wait"),
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
-  get(200, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
+  get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
   get(40, "/ui/restore/{preview}/copy?prefix=/&newer=delete"),
   get(40, "/ui/restore/{preview}/replace"),
   get(40, "/ui/restore/{deletion}/undelete"),

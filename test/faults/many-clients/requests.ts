@@ -1,5 +1,6 @@
 /** HTTP clients. Each request of a flood has its own connection, as `fetch` would limit their number. */
 import { Agent, request } from "node:http";
+import { Readable } from "node:stream";
 
 export interface Payload {
   readonly bytes: Uint8Array;
@@ -25,6 +26,12 @@ export interface Reply {
 }
 
 const keptCharactersMax = 64 * 1024;
+const pieceBytes = 256 * 1024;
+
+/** The runtime copies what is written, so whole bodies would block this process and its small reads. */
+function* piecesOf(bytes: Uint8Array): Generator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
+}
 
 /**
  * Opens a connection, and waits until the member has accepted it. A busy member accepts connections slowly, so requests
@@ -69,7 +76,8 @@ export function send(
     response.on("end", isEnough === undefined ? finish : () => broken(new Error("the stream ended early")));
   });
   client.on("error", broken);
-  client.end(bytes);
+  if (bytes === undefined) client.end();
+  else Readable.from(piecesOf(bytes)).pipe(client.setHeader("content-length", bytes.length));
   return promise;
 }
 
