@@ -201,7 +201,7 @@ const dryRuns: readonly Load[] = [
   { ...largeTxn, name: "POST /api/v1/txn with a large result" },
   { ...unread(largeTxn), name: "POST /api/v1/txn with a large result, never read" },
   post(100, "/apply", { setup: largestSetup(), dryRun: true, prune: true }),
-  post(40, "/previews/{preview}/copy", { prefix: "/", deleteAdded: true, dryRun: true }),
+  post(40, "/previews/{preview}/copy", { prefix: wide, deleteAdded: true, dryRun: true }),
   post(40, "/previews/{deletion}/undelete", { dryRun: true, limit: 1_000 }),
 ];
 
@@ -242,7 +242,7 @@ const pages: readonly Load[] = [
   get(24, "/ui/restore?source=deletion&wait"),
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
   get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
-  get(40, "/ui/restore/{preview}/copy?prefix=/&newer=delete"),
+  get(40, `/ui/restore/{preview}/copy?prefix=${wide}&newer=delete`),
   get(40, "/ui/restore/{preview}/replace"),
   get(40, "/ui/restore/{deletion}/undelete"),
   {
