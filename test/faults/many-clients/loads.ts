@@ -46,6 +46,8 @@ function submit(clients: number, path: string, fields: () => Fields): Load {
 }
 
 const unread = (load: Load): Load => ({ ...load, reads: "nothing" });
+/** The member sends the headers at once, and queues the data only later. */
+const stalled = (load: Load): Load => ({ ...unread(load), meanwhile: () => Bun.sleep(3_000) });
 const slow = (load: Load): Load => ({ ...load, isFullOnly: true });
 /** A load that starts a job or opens a preview, of which a member has only a few. */
 const starts = (load: Load): Load => ({
@@ -143,7 +145,7 @@ const restReads: readonly Load[] = [
     ...get(200, `${api}/watch?prefix=/bulk/&prev=true&revision={huge}`),
     reads: () => occurrences('"last":true', 1),
   },
-  unread(get(400, `${api}/watch?key=/versions&prev=true&revision={versions}`)),
+  stalled(get(400, `${api}/watch?key=/versions&prev=true&revision={versions}`)),
   deletions,
   value,
   valueAsJson,
@@ -243,7 +245,7 @@ const pages: readonly Load[] = [
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
   get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
   get(40, `/ui/restore/{preview}/copy?prefix=${wide}&newer=delete`),
-  get(40, "/ui/restore/{preview}/replace"),
+  slow(get(40, "/ui/restore/{restorable}/replace")),
   get(40, "/ui/restore/{deletion}/undelete"),
   {
     ...get(
@@ -377,7 +379,7 @@ const writes: readonly Load[] = [
 async function replacement(scene: Scene): Promise<Payload> {
   const { fingerprint } = await scene.rest<{ fingerprint: string }>(
     "GET",
-    `/previews/${await scene.value("preview")}`,
+    `/previews/${await scene.value("restorable")}`,
   );
   return scene.form({ confirmation: "replace", fingerprint });
 }
@@ -390,8 +392,8 @@ export const lastLoads: readonly Load[] = [
     ),
     clients: 100,
   },
-  slow(starts(post(8, "/previews/{preview}/restore", {}))),
-  slow(starts({ send: "POST /ui/restore/{preview}/replace", clients: 8, body: replacement })),
+  slow(starts(post(8, "/previews/{restorable}/restore", { withUsers: false }))),
+  slow(starts({ send: "POST /ui/restore/{restorable}/replace", clients: 8, body: replacement })),
   slow({ send: `POST ${api}/restores`, clients: 8, body: snapshotFile, loses: 409 }),
 ];
 
@@ -399,10 +401,10 @@ export const loads: readonly Load[] = [...restReads, ...dryRuns, ...pages, ...fo
 
 /** These run at the same time, so that budgets that only hold separately do not pass. */
 export const mixedLoads: readonly Load[] = [
-  unread(resuming),
+  stalled(resuming),
   deletions,
   valueAsJson,
-  unread(largeList),
+  stalled(largeList),
   longList,
   history,
   exported,

@@ -19,7 +19,6 @@ const jobTimeoutMs = 600_000;
 
 export class Scene {
   readonly #values = new Map<string, Promise<string>>();
-  readonly #keptPreviews = new Set<string>();
 
   readonly #makers: Readonly<Record<string, () => Promise<string>>> = {
     lease: async () => leaseId,
@@ -28,6 +27,7 @@ export class Scene {
       (await this.rest<Preview>("POST", "/deletion-previews", { key: "/bulk/team-0/web-0" })).job,
     preview: () => this.#open("/previews", { at: "filled" }),
     deletion: () => this.#open("/deletion-previews", { prefix: "/bulk/", at: "filled" }),
+    restorable: async () => this.#open("/previews", { snapshot: await this.value("snapshot") }),
     snapshot: async () => {
       const list = () => this.rest<{ snapshots: { name: string }[] }>("GET", "/snapshots");
       if ((await list()).snapshots.length === 0)
@@ -97,18 +97,14 @@ export class Scene {
     };
     await until("all jobs have ended", isIdle, jobTimeoutMs);
     const { previews } = await this.rest<{ previews: Preview[] }>("GET", "/previews");
-    for (const { id } of previews)
-      if (!this.#keptPreviews.has(id)) await this.rest("DELETE", `/previews/${id}`);
-    // A load that opens previews can displace those that are kept.
-    for (const name of ["preview", "deletion"]) {
-      const kept = await this.#values.get(name);
-      if (!previews.some(({ id }) => id === kept)) this.#values.delete(name);
-    }
+    // A member has three previews at most, so only two stay open for later loads.
+    const kept = await Promise.all([this.#values.get("preview"), this.#values.get("deletion")]);
+    for (const { id } of previews) if (!kept.includes(id)) await this.rest("DELETE", `/previews/${id}`);
+    this.#values.delete("restorable");
   }
 
   async #open(target: string, body: object): Promise<string> {
     const { id, job } = await this.rest<Preview>("POST", target, body);
-    this.#keptPreviews.add(id);
     await this.#finished(job);
     return id;
   }
