@@ -114,7 +114,7 @@ const largeDiff = get(100, `${api}/keys/diff?prefix=/large/&from=2&limit=1000`);
 const largeTxn = post(100, "/txn", { then: [{ get: { prefix: "/large/", limit: 10_000 } }] });
 const resuming = get(400, `${api}/watch?prefix=/feed/&after={feed}`);
 const deletions = {
-  ...get(24, `${api}/deletions?limit=100`),
+  ...get(100, `${api}/deletions?limit=100`),
   ...untilServed,
   name: "C2: GET /api/v1/deletions",
 };
@@ -241,7 +241,7 @@ const pages: readonly Load[] = [
   get(100, "/ui/metrics", "/ui/doctor"),
   get(100, "/ui/help?find=restore", "/ui/help/flags"),
   unread(get(200, "/ui/snapshots/{snapshot}/content")),
-  get(24, "/ui/restore?source=deletion&wait"),
+  get(100, "/ui/restore?source=deletion&wait"),
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
   get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
   get(40, `/ui/restore/{preview}/copy?prefix=${wide}&newer=delete`),
