@@ -25,6 +25,8 @@ export interface Load {
   readonly reads?: "nothing" | (() => (chunk: Buffer) => boolean);
   /** Whether no request may be cut short or refused, at any level. */
   readonly servesAll?: true;
+  /** Whether every request runs until it is answered or refused, at any level. */
+  readonly waitsForAll?: true;
   /** Below the full level, how long the clients stay at most. Raise it if the load's memory grows slowly. */
   readonly crowdMs?: number;
   /** Runs when all clients have their response or its headers, and before they disconnect. */
@@ -104,7 +106,7 @@ class Clients {
 
   /** Resolves when the load has lasted long enough. Replies are recorded until `signal` is aborted. */
   async run(url: string, signal: AbortSignal): Promise<void> {
-    const { reads, servesAll, crowdMs = crowdMsDefault } = this.load;
+    const { reads, servesAll, waitsForAll, crowdMs = crowdMsDefault } = this.load;
     const served = Promise.withResolvers<void>();
     const crowdLeaves = new AbortController();
     const crowdSignal = AbortSignal.any([signal, crowdLeaves.signal]);
@@ -126,7 +128,7 @@ class Clients {
     });
     const first = Promise.race([all, served.promise]);
     if (reads === "nothing") return first.then(() => this.#stall(url));
-    if (servesAll || isFullLevel) return all;
+    if (servesAll || waitsForAll || isFullLevel) return all;
     await Promise.race([all, Bun.sleep(shortFloodMs)]);
     // If the winner disconnected, no other request could succeed.
     if (this.load.loses !== undefined) return first;

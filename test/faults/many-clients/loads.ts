@@ -56,11 +56,11 @@ const starts = (load: Load): Load => ({
   loses: 409,
 });
 
-/** 190,000 keys in 28 MB. */
+/** The largest file that can be imported: 200,000 keys in almost 32 MiB. */
 function importFile(): string {
   const line = (at: number): string =>
-    `{"key":"/imported/team-${at % 100}/item-${at}","value":"${"v".repeat(94)}"}\n`;
-  return Array.from({ length: 190_000 }, (_, at) => line(at)).join("");
+    `{"key":"/imported/team-${at % 100}/item-${at}","value":"${"v".repeat(114)}"}\n`;
+  return Array.from({ length: 200_000 }, (_, at) => line(at)).join("");
 }
 
 async function snapshotFile(scene: Scene): Promise<Payload> {
@@ -196,7 +196,7 @@ const restReads: readonly Load[] = [
 ];
 
 const dryRuns: readonly Load[] = [
-  importPreview,
+  { ...importPreview, clients: 4, waitsForAll: true },
   copyPreview,
   post(40, "/keys/rename", { prefix: "/large/", to: "/renamed/", dryRun: true }),
   post(40, "/keys/undo", { prefix: wide, from: "filled", dryRun: true }),

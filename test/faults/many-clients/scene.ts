@@ -1,6 +1,6 @@
 /** What the loads refer to in one process of the member. Previews and files are created on first use. */
 import { scratchDir } from "../../tools/server";
-import { until } from "../../tools/until";
+import { until, untilAnswered } from "../../tools/until";
 import { type Payload, rest } from "./requests";
 import { leaseId, type Revisions } from "./store";
 
@@ -99,7 +99,11 @@ export class Scene {
     const { previews } = await this.rest<{ previews: Preview[] }>("GET", "/previews");
     // A member has three previews at most, so only two stay open for later loads.
     const kept = await Promise.all([this.#values.get("preview"), this.#values.get("deletion")]);
-    for (const { id } of previews) if (!kept.includes(id)) await this.rest("DELETE", `/previews/${id}`);
+    for (const { id } of previews.filter((one) => !kept.includes(one.id))) {
+      // The requests of clients that have left may still use it.
+      const close = () => this.rest("DELETE", `/previews/${id}`).then(() => true);
+      await untilAnswered(`preview ${id} is closed`, close, jobTimeoutMs);
+    }
     this.#values.delete("restorable");
   }
 
