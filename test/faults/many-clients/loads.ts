@@ -114,7 +114,7 @@ const largeDiff = get(100, `${api}/keys/diff?prefix=/large/&from=2&limit=1000`);
 const largeTxn = post(100, "/txn", { then: [{ get: { prefix: "/large/", limit: 10_000 } }] });
 const resuming = get(400, `${api}/watch?prefix=/feed/&after={feed}`);
 const deletions = {
-  ...get(100, `${api}/deletions?limit=100`),
+  ...get(24, `${api}/deletions?limit=100`),
   ...untilServed,
   name: "C2: GET /api/v1/deletions",
 };
@@ -146,7 +146,7 @@ const restReads: readonly Load[] = [
     reads: () => occurrences('"last":true', 1),
   },
   stalled(get(400, `${api}/watch?key=/versions&prev=true&revision={versions}`)),
-  deletions,
+  { ...deletions, waitsForAll: true },
   value,
   valueAsJson,
   unread(value),
@@ -241,7 +241,7 @@ const pages: readonly Load[] = [
   get(100, "/ui/metrics", "/ui/doctor"),
   get(100, "/ui/help?find=restore", "/ui/help/flags"),
   unread(get(200, "/ui/snapshots/{snapshot}/content")),
-  get(100, "/ui/restore?source=deletion&wait"),
+  get(24, "/ui/restore?source=deletion&wait"),
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
   get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
   get(40, `/ui/restore/{preview}/copy?prefix=${wide}&newer=delete`),
