@@ -112,6 +112,15 @@ export class LeaseService {
     if (this.member.state.featureLevel >= leaseConditionsLevel) await succeeds(this.revokeIfUnused(id));
   }
 
+  /** Renews a lease once. Returns its TTL in seconds, or 0 if it no longer exists. */
+  renew(id: bigint, call: Call): number | Promise<number> {
+    if (this.member.stopping) throw refuse("stopped");
+    checkLease(this.member, call, id, "write");
+    // The lease would still expire on the source.
+    if (this.member.state.standby.active) throw refuse("standby");
+    return this.member.renewals.renew(id);
+  }
+
   /** Sends one response per request, in order. A response's header has the revision from before the renewal. */
   async leaseKeepAlive(
     stream: ServerStream<typeof LeaseKeepAliveRequestSchema, typeof LeaseKeepAliveResponseSchema>,
@@ -120,12 +129,8 @@ export class LeaseService {
     for await (const request of stream.requests) {
       const { ID } = request;
       const sampled = call.trace?.sampleMessage?.(request);
-      if (this.member.stopping) throw refuse("stopped");
-      checkLease(this.member, call, ID, "write");
-      // The lease would still expire on the source.
-      if (this.member.state.standby.active) throw refuse("standby");
       const header = this.member.headers.field(this.member.state.revision);
-      const renewed = this.member.renewals.renew(ID);
+      const renewed = this.renew(ID, call);
       const ttlSeconds =
         typeof renewed === "number" ? renewed : await waitIn("consensus", sampled ?? call, renewed);
       this.renewed++;
