@@ -440,7 +440,9 @@ export class RangeRun implements SlicedRange {
       });
     }
     this.#gathered += run.length;
-    this.#runs.add(run);
+    // Each waiter of a lock asks for the oldest key, and for the one before its own.
+    if (plan.limit === 1) this.#runs.addFirst(run);
+    else this.#runs.add(run);
     if (ended) this.#phase = "emit";
     else this.#from = `${last}\0`;
     return bytes;

@@ -33,6 +33,11 @@ export class SortedRuns {
     this.#up(this.#heap.length - 1);
   }
 
+  /** Adds only the candidate that sorts first. That is much cheaper than `add` if only one will be taken. */
+  addFirst(candidates: readonly Candidate[]): void {
+    if (candidates.length > 0) this.add([candidates.reduce((a, b) => (this.#compare(a, b) < 0 ? a : b))]);
+  }
+
   /** Removes up to `max` candidates in sort order, and returns their `sequence` numbers. */
   take(max: number): number[] {
     const sequences: number[] = [];
