@@ -5,7 +5,8 @@ import { InvariantError } from "../base/assert";
 import { refuse } from "../base/errors";
 import { CapturingLogger } from "../base/test-support";
 import { Jobs } from "../service/jobs";
-import { lockError } from "../service/locks/queue";
+import { LockService } from "../service/locks/lock";
+import { FakeBackend } from "../service/test-support";
 import { RestApi } from "./rest";
 import type { ApiServices } from "../service/services";
 
@@ -37,7 +38,6 @@ async function ask(
 const noLeader = (): Promise<never> => Promise.reject(refuse("noLeader"));
 const header = { revision: 7n };
 const granted = { leaseGrant: () => Promise.resolve({ ID: 5n, TTL: 60n, header }) };
-const acquired = { lock: () => Promise.resolve({ key: Buffer.from("a/5"), header }) };
 
 describe("the outcome of a failed write", () => {
   test("a compaction does not start if no job slot is free", async () => {
@@ -74,20 +74,29 @@ describe("the outcome of a failed write", () => {
     expect((await ask({ kv: nothing, lease }, "DELETE", path)).document.outcome).toBe("not-applied");
   });
 
-  test("after a failure to describe an acquired lock, it may be held unless its lease was revoked", async () => {
-    const kv = { range: noLeader };
-    const ended = { ...granted, leaseRevoke: () => Promise.resolve({ header }) };
-    const kept = { ...granted, leaseRevoke: noLeader };
-    const outcome = async (lease: object, body: object): Promise<string | undefined> =>
-      (await ask({ kv, lock: acquired, lease }, "POST", "/locks/a", body)).document.outcome;
-    expect(await outcome(ended, {})).toBe("not-applied");
-    expect(await outcome(kept, {})).toBe("unknown");
-    expect(await outcome(ended, { lease: "5" })).toBe("unknown");
+  /** Asks for the free lock "a". Its key is written, but then the lease's renewal and the named operations fail. */
+  function acquire(body: object, renew: () => Promise<number>, ...failing: string[]) {
+    const backend = new FakeBackend();
+    backend.lease(5n);
+    backend.before = () => {
+      if (backend.keys.length > 0 && failing.includes("delete")) throw refuse("noLeader");
+    };
+    const leaseRevoke = failing.includes("revoke") ? noLeader : () => Promise.resolve({ header });
+    const services = { lock: new LockService(backend, backend), lease: { ...granted, renew, leaseRevoke } };
+    return ask(services, "POST", "/locks/a", body);
+  }
+
+  test("after a failure to renew an acquired lock, it may be held unless its key or lease was removed", async () => {
+    const outcome = async (body: object, ...failing: string[]): Promise<string | undefined> =>
+      (await acquire(body, noLeader, ...failing)).document.outcome;
+    expect(await outcome({})).toBe("not-applied");
+    expect(await outcome({}, "revoke")).toBe("unknown");
+    expect(await outcome({ lease: "5" })).toBe("not-applied");
+    expect(await outcome({ lease: "5" }, "delete")).toBe("unknown");
   });
 
-  test("a lease that expires while its caller waits is reported as such, not as a server error", async () => {
-    const lock = { lock: () => Promise.reject(lockError("mutex: session is expired", "leaseNotFound")) };
-    const expired = await ask({ lock, lease: granted }, "POST", "/locks/a", { lease: "5" });
+  test("a lease that expires before the response is reported as such, not as a server error", async () => {
+    const expired = await acquire({ lease: "5" }, () => Promise.resolve(0), "delete");
     expect(expired).toMatchObject({ status: 404, document: { outcome: "not-applied" } });
   });
 

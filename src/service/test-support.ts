@@ -204,7 +204,8 @@ export class FakeBackend implements KvBackend, WatchBackend {
     await this.#enter("txn");
     const compare = request.compare[0]!;
     if (compare.key.length === 0) throw refuse("emptyKey");
-    const revision = this.#live.get(toBinaryString(compare.key))?.createRevision ?? 0n;
+    const field = compare.targetUnion.case === "modRevision" ? "modRevision" : "createRevision";
+    const revision = this.#live.get(toBinaryString(compare.key))?.[field] ?? 0n;
     const succeeded = revision === compare.targetUnion.value;
     const responses = (succeeded ? request.success : request.failure).map(({ request: op }) => {
       switch (op.case) {

@@ -1,22 +1,16 @@
 /** Lists locks and elections with their holders and waiters. */
 import type { Call } from "../../api/call";
+import { emptyBytes, fromBinaryString } from "../../base/bytes";
 import type { MemberWith } from "../../member/member";
-import type { ListedKey } from "../../state/mvcc/listing";
+import { type Contender, contenderOf, valuesPerLockMax } from "../locks/contender";
+import { isPlaceKey } from "../locks/queue";
 import { type KeyScanner, prefixBounds } from "./key-scanner";
 import type { LeaseBrowser } from "./lease-browser";
-
-const contendersMax = 10;
-const proposalBytesMax = 1_024;
-
-export interface Contender extends ListedKey {
-  /** The start of the key's value. */
-  readonly proposal: Uint8Array;
-}
 
 export interface LockQueue {
   /** A binary string. */
   readonly name: string;
-  /** Locks and elections use the same key layout. Only the keys of an election have values. */
+  /** Locks and elections use the same key layout. A lock whose participants have values is an election. */
   readonly isElection: boolean;
   /** The number of waiters, plus the holder. */
   readonly length: number;
@@ -56,18 +50,18 @@ export class LockBrowser {
       Math.max(member.state.compactedRevision, scans.stamp(bounds, call).revision),
     );
     const { items, hits } = await scans.search(
-      { bounds, at, sort: { by: "create", descending: false }, rowsMax: contendersMax },
+      { bounds, at, sort: { by: "create", descending: false }, rowsMax: valuesPerLockMax },
       Infinity,
       call,
     );
     const contenders = items.map(({ key }): Contender => {
-      const row = scans.row(key, at, call);
-      const value = row.valueBytes === 0 ? undefined : scans.value(key, at, call);
-      return { ...row, proposal: new Uint8Array(value?.subarray(0, proposalBytesMax) ?? []) };
+      const { lease, create, valueBytes } = scans.row(key, at, call);
+      const value = (valueBytes === 0 ? undefined : scans.value(key, at, call)) ?? emptyBytes;
+      return contenderOf({ key: fromBinaryString(key), lease, createRevision: BigInt(create), value });
     });
     return {
       name,
-      isElection: contenders.some(({ valueBytes }) => valueBytes > 0),
+      isElection: contenders.some((kv) => kv.value.length > 0 && isPlaceKey(fromBinaryString(name), kv)),
       length: hits,
       contenders,
     };

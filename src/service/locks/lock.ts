@@ -1,12 +1,19 @@
 /** The Lock service. It only uses the KV, lease and watch services, as in etcd (E18). */
 import { create } from "@bufbuild/protobuf";
-import { GrpcCode, StoreError } from "../../base/errors";
 import type { LockRequest, LockResponse, UnlockRequest, UnlockResponse } from "../../proto/gen/etcd/lock_pb";
 import { LockResponseSchema, UnlockResponseSchema } from "../../proto/gen/etcd/lock_pb";
-import { DeleteRangeRequestSchema, DeleteRangeResponseSchema } from "../../proto/gen/etcd/rpc_pb";
+import {
+  DeleteRangeRequestSchema,
+  DeleteRangeResponseSchema,
+  TxnRequestSchema,
+  TxnResponseSchema,
+} from "../../proto/gen/etcd/rpc_pb";
 import { type Call, decodeAnswer } from "../../api/call";
+import type { PlainCall } from "../../api/plain-call";
 import { emptyBytes } from "../../base/bytes";
 import type { KvBackend, WatchBackend } from "../backend";
+import { type AcquireRequest, type AcquireResult, Acquisition, type Leases } from "./acquisition";
+import { type Contender, contenderOf, valuesPerLockMax } from "./contender";
 import {
   foundBy,
   guarded,
@@ -24,14 +31,6 @@ import {
   withSessionLease,
 } from "./queue";
 
-function stillQueued(): StoreError {
-  return new StoreError(
-    GrpcCode.unavailable,
-    "mutex: failed to leave the wait queue; the entry will be removed when its lease expires",
-    false,
-  );
-}
-
 export class LockService {
   constructor(
     private readonly kv: KvBackend,
@@ -39,13 +38,12 @@ export class LockService {
   ) {}
 
   /**
-   * Waits until the caller holds the lock, that is, until its key is the oldest in the queue. Calls `queued` if the
-   * caller has to wait.
+   * Waits until the caller holds the lock, that is, until its key is the oldest in the queue.
    *
    * If the holder's lease expires, the next client gets the lock, though the old holder may still be working. So a
    * holder should write in transactions that compare the create revision of its lock key (the fencing token).
    */
-  lock(request: LockRequest, outer: Call, queued: () => void = () => {}): Promise<LockResponse> {
+  lock(request: LockRequest, outer: Call): Promise<LockResponse> {
     const kv = this.kv;
     return runWaitingCall(outer, this.watch, (call, lifeline) =>
       withSessionLease(kv, request.lease, call, async (lease) => {
@@ -73,20 +71,44 @@ export class LockService {
         }
         let own;
         try {
-          queued();
           own = await waitForTurn(kv, this.watch, prefix, place, call, lifeline);
         } catch (error) {
-          const left = await leaveQuietly(kv, place, call);
-          // If the caller's key could not be deleted, the caller may still get the lock later. So report "still queued"
-          // instead of "canceled". The client of a canceled call may yet see the error, for example if a REST wait timed
-          // out.
-          if (!left && error instanceof StoreError && error.code === GrpcCode.canceled) throw stillQueued();
+          await leaveQuietly(kv, place, call);
           throw error;
         }
         if (own === undefined) throw lockError("mutex: session is expired", "leaseNotFound");
         return create(LockResponseSchema, { header: own.header!, key });
       }),
     );
+  }
+
+  /** Like {@link lock}, with a timeout and a value. The lease is renewed until the result is known. */
+  acquire(request: AcquireRequest, leases: Leases, call: PlainCall): Promise<AcquireResult> {
+    return new Acquisition(this.kv, this.watch, leases, request, call).run();
+  }
+
+  /** Returns the holder and the first waiters in queue order, and the number of all of them. */
+  async queue(
+    name: Uint8Array,
+    contendersMax: number,
+    call: Call,
+  ): Promise<{ readonly revision: bigint; readonly contenders: Contender[]; readonly length: number }> {
+    const oldest = oldestRequest(queuePrefix(name));
+    const success = [
+      rangeOp({ ...oldest, limit: BigInt(contendersMax), keysOnly: true }),
+      rangeOp({ ...oldest, limit: BigInt(valuesPerLockMax) }),
+    ];
+    const found = decodeAnswer(
+      TxnResponseSchema,
+      await this.kv.txn(create(TxnRequestSchema, { success }), call),
+    );
+    const withValues = foundBy(found, 1);
+    const { response } = found.responses[0]!;
+    return {
+      revision: found.header!.revision,
+      contenders: foundBy(found, 0).map((kv, at) => contenderOf(withValues[at] ?? kv)),
+      length: response.case === "responseRange" ? Number(response.value.count) : 0,
+    };
   }
 
   /** Releases the lock by deleting its key. Succeeds too if the key no longer exists. */

@@ -1,10 +1,11 @@
 /**
  * The queue that locks and elections are built on. Each participant has a key under a common
  * prefix, attached to its lease. The key with the lowest create revision is first: its owner holds
- * the lock or wins the election (E18).
+ * the lock or wins the election (E18). etcd's clients count every key under the prefix, whatever
+ * its name and lease, so code that reports a holder must not filter the keys either.
  */
 import { create } from "@bufbuild/protobuf";
-import { emptyBytes, prefixRangeEnd } from "../../base/bytes";
+import { compareBytes, emptyBytes, prefixRangeEnd } from "../../base/bytes";
 import { GrpcCode, QuotaError, type RefusalName, refuse, StoreError, succeeds } from "../../base/errors";
 import { hexId, type LeaseId } from "../../base/ids";
 import { waitIn } from "../../base/trace";
@@ -89,6 +90,8 @@ export interface QueueEntry {
   readonly key: Uint8Array;
   /** Serves as a fencing token: each holder of the lock has a higher create revision than the previous holder. */
   readonly createRevision: bigint;
+  /** If set, a key that has been written since this revision no longer counts as this entry. */
+  readonly modRevision?: bigint;
 }
 
 /** The prefix of all keys of a lock or an election. */
@@ -99,6 +102,11 @@ export function queuePrefix(name: Uint8Array): Uint8Array {
 /** The key of the participant with this lease. */
 export function placeKey(name: Uint8Array, lease: LeaseId): Uint8Array {
   return Buffer.concat([name, Buffer.from(`/${hexId(lease)}`)]);
+}
+
+/** Whether a key belongs to a participant of this lock. Others, such as the keys of nested locks, only block it. */
+export function isPlaceKey(name: Uint8Array, { key, lease }: Pick<KeyValue, "key" | "lease">): boolean {
+  return lease !== 0n && compareBytes(key, placeKey(name, lease)) === 0;
 }
 
 /**
@@ -142,7 +150,7 @@ export async function range(kv: KvBackend, request: RangeRequest, call: Call): P
 }
 
 /**
- * Runs the operations `then` if the key still has the given create revision, and `otherwise` if not. Revision
+ * Runs the operations `then` if the key is still the entry `place`, and `otherwise` if not. The create revision
  * 0 means that the key does not exist.
  */
 export async function guarded(
@@ -155,8 +163,15 @@ export async function guarded(
   const compare = create(CompareSchema, {
     key: place.key,
     result: Compare_CompareResult.EQUAL,
-    target: Compare_CompareTarget.CREATE,
-    targetUnion: { case: "createRevision", value: place.createRevision },
+    ...(place.modRevision === undefined
+      ? {
+          target: Compare_CompareTarget.CREATE,
+          targetUnion: { case: "createRevision", value: place.createRevision },
+        }
+      : {
+          target: Compare_CompareTarget.MOD,
+          targetUnion: { case: "modRevision", value: place.modRevision },
+        }),
   });
   const request = create(TxnRequestSchema, {
     compare: [compare],
@@ -184,19 +199,20 @@ export function foundBy(response: TxnResponse, index: number): readonly KeyValue
   return answer?.case === "responseRange" ? answer.value.kvs : [];
 }
 
-/** Leaves the queue: deletes `place.key` if its create revision is still `place.createRevision`. */
+/** Leaves the queue: deletes `place.key` if it is still that entry. */
 export async function leave(kv: KvBackend, place: QueueEntry, call: Call): Promise<TxnResponse> {
   const op = create(RequestOpSchema, { request: { case: "requestDeleteRange", value: { key: place.key } } });
   return guarded(kv, place, [op], [], call);
 }
 
-/**
- * Removes the key of a canceled call from the queue. Returns false if the delete fails. The key then stays until its
- * lease expires.
- */
-export async function leaveQuietly(kv: KvBackend, place: QueueEntry, call: Call): Promise<boolean> {
-  const detached = new PlainCall(call.cleanupCaller ?? call.caller, undefined, call);
-  return succeeds(leave(kv, place, detached));
+/** Returns a call that can still write after `call` was canceled or has lost its permissions. */
+export function cleanupCall(call: Call): Call {
+  return new PlainCall(call.cleanupCaller ?? call.caller, undefined, call);
+}
+
+/** Removes the key of a canceled call from the queue. If the delete fails, the key stays until its lease expires. */
+export async function leaveQuietly(kv: KvBackend, place: QueueEntry, call: Call): Promise<void> {
+  await succeeds(leave(kv, place, cleanupCall(call)));
 }
 
 /**

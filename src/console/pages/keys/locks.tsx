@@ -2,6 +2,7 @@
 /** Locks and elections, with their holders, waiters and fencing revisions. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import type { LockQueue } from "../../../service/browse/lock-browser";
+import { isPlaceKey } from "../../../service/locks/queue";
 import { Empty, Section } from "../../components/boxes";
 import { NextPageButton } from "../../components/button";
 import { Live } from "../../components/live";
@@ -17,7 +18,7 @@ import { plainLine } from "../../../values/visible";
 import { ctl, curl, restCtl } from "./commands";
 import { leasePage } from "./lease-page";
 import { Countdown } from "./leases";
-import { leaseHref, LeaseLink } from "./links";
+import { KeyLink, leaseHref, LeaseLink } from "./links";
 import { parameter, prefixHref, queryBytes } from "./list-url";
 
 const queuesMax = 20;
@@ -102,16 +103,22 @@ function QueueTable({
                 ) : (
                   <State tone="muted" icon="clock">{`Waiter ${contenders.indexOf(kv)}`}</State>
                 )}
-                {isElection && <Bytes of={kv.proposal} bytesMax={40} />}
+                {isPlaceKey(fromBinaryString(name), kv) ? (
+                  isElection && <Bytes of={kv.value} bytesMax={40} />
+                ) : (
+                  <span>
+                    Other key: <KeyLink of={kv.key} />
+                  </span>
+                )}
               </span>
             ),
           },
-          { head: "Client", cell: (kv) => <WriterName writer={history.writerOf(BigInt(kv.create))} /> },
-          { head: "Fencing revision", numeric: true, cell: (kv) => kv.create },
+          { head: "Client", cell: (kv) => <WriterName writer={history.writerOf(kv.createRevision)} /> },
+          { head: "Fencing revision", numeric: true, cell: (kv) => String(kv.createRevision) },
           {
             head: "Queued",
             priority: 3,
-            cell: (kv) => <ExactTime atMs={history.timeOf(BigInt(kv.create))} nowMs={nowMs} />,
+            cell: (kv) => <ExactTime atMs={history.timeOf(kv.createRevision)} nowMs={nowMs} />,
           },
           { head: "Lease", priority: 3, cell: (kv) => <LeaseLink request={request} id={kv.lease} /> },
           {
