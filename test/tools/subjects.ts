@@ -22,7 +22,7 @@ const wordsBySubject = {
   keys: `src/state/ /kv /browse/ rest/browse. console/key ctl-keys src/bulk/ src/values/
     import-export test/differential/ etcd3-client compat/probes compat/large-transfers compat/small-memory`,
   kubeadm: "kubeadm",
-  leases: "/lease /ttl /locks/ compat/services",
+  leases: "/lease /ttl /locks/ rest/locks. compat/services",
   manual: "manual readme rest/tour reference test/generated",
   migration: "migrat etcd-files test/fixtures/etcd/",
   network:
