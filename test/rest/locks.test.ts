@@ -50,6 +50,7 @@ const queue = (name: string) => get<Queue>(`/locks/${name}`);
 const release = (name: string, { lease }: { lease: string }) =>
   follower.ask("DELETE", `/locks/${name}?lease=${lease}`);
 const leaseExists = async (lease: string) => (await follower.ask("GET", `/leases/${lease}`)).status === 200;
+const noLeader = () => Promise.reject(refuse("noLeader"));
 const retry = (key: string) => ({ headers: { "idempotency-key": key } });
 
 async function waiters(name: string, count: number): Promise<Entry[]> {
@@ -117,7 +118,7 @@ describe("the lease of a waiter", () => {
 test("a waiter keeps its place if a read of the queue or a renewal fails", async () => {
   const { member } = follower.server;
   const holder = await acquire("busy");
-  using renew = spyOn(member.renewals, "renew").mockRejectedValueOnce(refuse("noLeader"));
+  using renew = spyOn(member.renewals, "renew").mockImplementationOnce(noLeader);
   using reads = spyOn(member.state.keys, "rangeCost").mockImplementation(({ maxCreateRevision }) => {
     if (maxCreateRevision > 0n) throw refuse("overloaded");
     return 1;
@@ -177,7 +178,7 @@ describe("retries", () => {
     const first = acquire("shared", body, {}, leader);
     await waiters("shared", 1);
     const { response: second } = await join("shared", () => acquire("shared", body));
-    using _ = spyOn(follower.server.member.renewals, "renew").mockRejectedValue(refuse("noLeader"));
+    using _ = spyOn(follower.server.member.renewals, "renew").mockImplementation(noLeader);
     await release("shared", holder);
     expect(await first).toMatchObject({ status: 200 });
     expect(await second).toMatchObject({ status: 503, outcome: "unknown" });
