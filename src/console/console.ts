@@ -218,10 +218,10 @@ export class Console implements PathHandler {
     const { route: page, parameters } = found;
     this.#permissions.check(visit.call, page, visit.node.target);
     this.#permissions.checkWritable(visit.call, page, visit.node.target);
-    const forwarded = await this.#forwarder.page(visit);
-    if (forwarded !== undefined) return forwarded;
     const memoryBytes = pageMemoryBytes(page, new Query(visit.target.query));
     visit.call.memory = await reserveMemory(visit.node, visit.call, memoryBytes);
+    const forwarded = await this.#forwarder.page(visit);
+    if (forwarded !== undefined) return forwarded;
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
     await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);
     await pacedStart(visit.call);

@@ -6,11 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { assert } from "../base/assert";
 import type { Denial } from "../transport/http/access/browser-access";
 import type { PathHandler } from "../transport/http/path-handler";
-import {
-  smallAnswerBytesMax,
-  tooManyWaiting,
-  type WaitingAnswers,
-} from "../transport/http/connection/waiting-answers";
+import { smallAnswerBytesMax, type WaitingAnswers } from "../transport/http/connection/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/access/admin-access";
 import type { Caller } from "../api/caller";
@@ -24,7 +20,7 @@ import type { RestApi } from "./rest";
 import { rawTarget } from "../api/http/raw-target";
 import type { LaneAnswer } from "../transport/http1/answer-bytes";
 
-const denialKinds = { 403: "forbidden", 421: "misdirected", 429: "too-many-requests" } as const;
+const denialKinds = { 403: "forbidden", 421: "misdirected" } as const;
 
 /** Handles the requests that come from Node's HTTP server: REST, and the pages of the API explorer. */
 export class HttpRestHandler implements PathHandler {
@@ -165,8 +161,9 @@ function unlessTooMuch(
   waiting: WaitingAnswers,
 ): Promise<Answer> | Answer {
   if (request.method !== "GET" || !isLarge(answer) || !waiting.isFull(request.remote)) return answer;
-  const [detail, fix] = tooManyWaiting;
   return api.ask(request, () => {
-    throw new Problem("too-many-requests", detail, { fix });
+    throw new Problem("too-many-requests", "Too many responses are buffered for slow clients.", {
+      fix: "Read responses promptly, close unused connections, and retry in one second.",
+    });
   });
 }

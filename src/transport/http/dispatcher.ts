@@ -16,7 +16,7 @@ import { isPasswordConnection, passwordListenerDenial } from "./access/password-
 import type { PathHandler } from "./path-handler";
 import { splitTarget } from "./target";
 import { remoteAddress } from "../remote-address";
-import { tooManyWaiting, type WaitingAnswers } from "./connection/waiting-answers";
+import type { WaitingAnswers } from "./connection/waiting-answers";
 
 interface DispatcherParts {
   readonly metrics: Metrics;
@@ -90,17 +90,12 @@ export class Dispatcher {
   }
 
   /**
-   * Refuses requests that may have a large response, while too many response bytes are waiting for slow clients.
-   * Whether a response may be large is guessed from the HTTP method and the path.
+   * Whether this is a gateway range, and too many response bytes are waiting for slow clients. REST refuses only large
+   * responses, and the console reserves memory for its own.
    */
-  #overload({ method, socket, url = "" }: IncomingMessage, path: string | undefined): Denial | undefined {
-    const { rest, console: ui, waiting } = this.parts;
-    const mayBeLarge =
-      (method === "GET" && (rest?.owns(url) === true || ui?.owns(url) === true)) ||
-      (this.#isGatewayPath(path) && path?.endsWith("/range") === true);
-    return mayBeLarge && waiting.isFull(remoteAddress(socket))
-      ? { status: 429, text: tooManyWaiting.join("\n") }
-      : undefined;
+  #isOverloaded({ socket }: IncomingMessage, path: string | undefined): boolean {
+    const isRange = this.#isGatewayPath(path) && path?.endsWith("/range") === true;
+    return isRange && this.parts.waiting.isFull(remoteAddress(socket));
   }
 
   /** If the request must not be served, sends the error in the format of its API and returns true. */
@@ -111,10 +106,10 @@ export class Dispatcher {
       this.#reply(response, textReply(malformed.status, malformed.text, { connection: "close" }), "none");
       return true;
     }
-    const denial = this.denialOf(request, path) ?? this.#overload(request, path);
-    if (denial === undefined) return false;
+    const denial = this.denialOf(request, path);
+    if (denial === undefined && !this.#isOverloaded(request, path)) return false;
     const { rest } = this.parts;
-    if (denial.status === 429 && this.#isGatewayPath(path)) {
+    if (denial === undefined) {
       request.resume();
       this.#count("gateway", 429);
       writeError(response, refuse("overloaded"));

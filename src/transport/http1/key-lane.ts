@@ -170,10 +170,8 @@ class LaneConnection {
   }
 
   #takes({ method, target, block }: RequestHead): boolean {
-    const { handler, letsIn, waiting } = this.lane.options;
+    const { handler, letsIn } = this.lane.options;
     if (block.contentLength > bodyBytesMax || !handler.takes(target)) return false;
-    // If clients have left too many responses unread, Node's HTTP server takes the GET and answers with status 429.
-    if (method === "GET" && waiting.isFull((this.#remote ??= addressOf(this.socket)))) return false;
     return block === this.#admittedBlock || letsIn(method, block.headers, this.#encrypted);
   }
 

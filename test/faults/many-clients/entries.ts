@@ -2,12 +2,11 @@
 import { actions, pages } from "../../../src/console/pages";
 import { findAction, findPage } from "../../../src/console/routes";
 import { operations } from "../../../src/rest/operations/all";
-import { smallEntries } from "./small-entries";
 
 export interface Entry {
   /** The method and the path template. */
   readonly name: string;
-  /** Whether it holds only little memory, whatever the request and the store contain. */
+  /** Whether it declares that it holds only little memory, whatever the request and the store contain. */
   readonly isSmall: boolean;
   /** The target of its example, or its path. */
   readonly target: string;
@@ -15,15 +14,16 @@ export interface Entry {
 
 const api = "/api/v1";
 
-function entry(method: string, path: string, target = path): Entry {
-  const name = `${method} ${path}`;
-  return { name, isSmall: smallEntries.has(name), target };
+function entry(method: string, path: string, memory: unknown, target = path): Entry {
+  return { name: `${method} ${path}`, isSmall: memory === "small" || memory === "medium", target };
 }
 
 export const entries: readonly Entry[] = [
-  ...operations.map(({ method, path, examples }) => entry(method, api + path, api + examples[0]!.target)),
-  ...pages.map(({ path }) => entry("GET", `/ui${path}`)),
-  ...actions.map(({ path }) => entry("POST", `/ui${path}`)),
+  ...operations.map(({ method, path, memory, examples }) =>
+    entry(method, api + path, memory, api + examples[0]!.target),
+  ),
+  ...pages.map(({ path, memory }) => entry("GET", `/ui${path}`, memory)),
+  ...actions.map(({ path, memory }) => entry("POST", `/ui${path}`, memory)),
 ];
 
 /** Returns the name of the entry that answers a request such as "GET /ui/keys?prefix=a". */

@@ -1,4 +1,5 @@
 /** The requests that make each operation, page and action largest. Loads that write come after those that read. */
+import { expect } from "bun:test";
 import { isFullLevel } from "../../tools/level";
 import type { Load } from "./flood";
 import { occurrences, type Payload, send } from "./requests";
@@ -81,6 +82,13 @@ async function writeToWatchers(scene: Scene): Promise<void> {
   if (status !== 200) throw new Error(`the healthy watcher did not get its events: ${status} ${text}`);
 }
 
+async function expectOnlyLargeReadsRefused({ url }: Scene): Promise<void> {
+  const statuses = [];
+  for (const target of [`${api}/kv/${largest}`, `${api}/status`, "/ui/"])
+    statuses.push((await send(url, { method: "GET", target }, AbortSignal.timeout(60_000))).status);
+  expect(statuses).toEqual([429, 200, 200]);
+}
+
 /** Previews a few copies in the console, and returns the forms that confirm them. */
 async function confirmations(scene: Scene): Promise<Payload[]> {
   const forms: Payload[] = [];
@@ -149,7 +157,7 @@ const restReads: readonly Load[] = [
   { ...deletions, waitsForAll: true },
   value,
   valueAsJson,
-  unread(value),
+  { ...unread(value), meanwhile: expectOnlyLargeReadsRefused },
   largeList,
   unread(largeList),
   longList,
@@ -326,6 +334,7 @@ const writes: readonly Load[] = [
     }),
   ),
   slow(starts(submit(40, "/backups/open", () => ({ from: "{backups}" })))),
+  slow(starts(submit(8, "/backups/verify", () => ({ from: "{backups}" })))),
   slow(starts({ send: `POST ${api}/backups/previews?destination={backups}`, clients: 40 })),
   ...[
     "/snapshots",

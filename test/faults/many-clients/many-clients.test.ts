@@ -46,15 +46,19 @@ function declare(some: readonly Load[]): void {
 const flooded = new Set([...loads, ...lastLoads].flatMap(requestsOf).map(entryOf));
 const others = entries.filter(({ name }) => !flooded.has(name));
 
-test("each operation, page and action has a load or is small", () => {
-  expect(others.filter(({ isSmall }) => !isSmall).map(({ name }) => name)).toEqual([]);
+const { plain = [], unflooded = [] } = Object.groupBy(others, ({ name }) =>
+  name.startsWith("GET ") ? "plain" : "unflooded",
+);
+
+test("each write and action has a load or is small", () => {
+  expect(unflooded.filter(({ isSmall }) => !isSmall).map(({ name }) => name)).toEqual([]);
 });
 
 test("the runtime reports the limit of the cgroup", () => {
   expect(member.reportedLimitBytes()).toBe(limitBytes);
 });
 
-declare(others.filter(({ name }) => name.startsWith("GET ")).map(plainLoadOf));
+declare(plain.map(plainLoadOf));
 declare(loads);
 test("all kinds of loads at once", () => check("all kinds of loads at once", ...mixedLoads));
 declare(lastLoads);

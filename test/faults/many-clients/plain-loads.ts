@@ -26,7 +26,7 @@ const otherStatuses: Readonly<Record<string, number>> = {
   "GET /ui/login": 303,
 };
 
-export function plainLoadOf({ name, target }: Entry): Load {
+export function plainLoadOf({ name, target, isSmall }: Entry): Load {
   const filled = replacements.reduce((text, [pattern, value]) => text.replace(pattern, value), target);
-  return { name, send: `GET ${filled}`, clients: 30, succeeds: [otherStatuses[name] ?? 200] };
+  return { name, send: `GET ${filled}`, clients: isSmall ? 30 : 100, succeeds: [otherStatuses[name] ?? 200] };
 }

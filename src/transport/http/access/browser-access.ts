@@ -73,7 +73,7 @@ interface BrowserAccessOptions {
 
 /** The answer to a request that is refused. */
 export interface Denial {
-  readonly status: 403 | 421 | 429;
+  readonly status: 403 | 421;
   readonly text: string;
 }
 

@@ -50,7 +50,7 @@ test("the small tail of a long response is not counted, since its delivery canno
   expect([socket.writableLength, waiting.bytes]).toEqual([0, 0]);
 });
 
-test("with too many unread responses, reads are rejected until they drain, but probes are not", async () => {
+test("with too many unread responses, gateway ranges are rejected until they drain, but probes are not", async () => {
   const value = Buffer.alloc(12 * 1024 ** 2);
   const waiting = new WaitingAnswers(8 * 1024 ** 2);
   const httpServer = await runHttpServer(
@@ -76,7 +76,6 @@ test("with too many unread responses, reads are rejected until they drain, but p
     (await fetch(httpServer.url + path, { method })).status;
   await until("too much waits", () => waiting.isFull("127.0.0.1:1"));
   expect(waiting.isFull("192.0.2.1:1")).toBe(false);
-  expect(await statusOf("/value")).toBe(429);
   const range = await fetch(`${httpServer.url}/v3/kv/range`, { method: "POST", body: "{}" });
   expect([range.status, await range.json()]).toEqual([
     429,
@@ -87,6 +86,6 @@ test("with too many unread responses, reads are rejected until they drain, but p
   expect(await statusOf("/v3/kv/put", "POST")).toBe(501);
   for (const socket of readers) socket.destroy();
   await until("nothing waits", () => waiting.bytes === 0);
-  expect(await statusOf("/value")).toBe(200);
+  expect(await statusOf("/v3/kv/range", "POST")).toBe(501);
   await httpServer.close();
 });

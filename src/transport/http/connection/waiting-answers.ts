@@ -1,17 +1,12 @@
 /**
- * Counts the response bytes that stay in memory because clients are slow to receive them. Above a limit, further read
- * requests are refused. Clients are told apart by their address.
+ * Counts the response bytes that stay in memory because clients are slow to receive them. Above a limit, further large
+ * reads are refused. Clients are told apart by their address.
  */
 import type { Duplex } from "node:stream";
 import { ByteBudget, clientOf, unreadResponses } from "../../../base/byte-budget";
 import { unreadRangeBytesMax } from "../../../base/limits";
 import { remoteAddress } from "../../remote-address";
 
-/** The error message for a read request that is refused because too many response bytes are unread. */
-export const tooManyWaiting = [
-  "Too many responses are buffered for slow clients.",
-  "Read responses promptly, close unused connections, and retry in one second.",
-] as const;
 /** Answers up to this size are always sent, however many others are unread. */
 export const smallAnswerBytesMax = 64 * 1024;
 /**
