@@ -71,13 +71,14 @@ export class WorkerThread<Job, Details = never> {
     return this;
   }
 
-  run<Outcome>(job: Job, progress?: ReportProgress, respond?: Respond): Promise<Outcome> {
+  run<Outcome>(job: Job | Moved<Job>, progress?: ReportProgress, respond?: Respond): Promise<Outcome> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed);
     const sequence = ++this.#sequence;
-    const request: JobRequest<Job> = { sequence, job, unwanted: this.#unwanted };
+    const { value, buffers } = job instanceof Moved ? job : new Moved(job, []);
+    const request: JobRequest<Job> = { sequence, job: value, unwanted: this.#unwanted };
     return new Promise<Outcome>((resolve, reject) => {
       this.#waiting.set(sequence, { resolve: resolve as Waiting["resolve"], reject, progress, respond });
-      this.worker.postMessage(request, []);
+      this.worker.postMessage(request, buffers);
     });
   }
 
@@ -150,7 +151,7 @@ export class OnDemandThread<Job, Details = never> {
     private readonly errorOf?: ErrorOf<Details>,
   ) {}
 
-  async run<Outcome>(job: Job, progress?: ReportProgress): Promise<Outcome> {
+  async run<Outcome>(job: Job | Moved<Job>, progress?: ReportProgress): Promise<Outcome> {
     clearTimeout(this.#idleTimer);
     if (this.#thread?.isClosed !== false) this.#thread = new WorkerThread(this.start(), this.errorOf).unref();
     this.#running++;
@@ -169,9 +170,12 @@ export class OnDemandThread<Job, Details = never> {
 
 declare const self: Worker;
 
-/** Wraps a job's result so that its buffer is transferred, not copied. The Worker then loses access to the buffer. */
-export class Moved {
-  constructor(readonly bytes: Uint8Array<ArrayBuffer>) {}
+/** Wraps a job or its result so that `buffers` are transferred, not copied. The sender then loses access to them. */
+export class Moved<Value> {
+  constructor(
+    readonly value: Value,
+    readonly buffers: ArrayBuffer[],
+  ) {}
 }
 
 /** Sends a question to the `respond` function with which the job was started. */
@@ -212,8 +216,7 @@ export function serveJobs<Job>(perform: Perform<Job>, detailsOf?: (error: unknow
       const result = perform(job, tell, unwanted, ask);
       // Post a synchronous result without yielding: it may be a view of a buffer that the next job overwrites.
       const outcome: unknown = result instanceof Promise ? await result : result;
-      if (outcome instanceof Moved)
-        answer({ sequence, ok: true, outcome: outcome.bytes }, [outcome.bytes.buffer]);
+      if (outcome instanceof Moved) answer({ sequence, ok: true, outcome: outcome.value }, outcome.buffers);
       else answer({ sequence, ok: true, outcome });
     } catch (error) {
       answer({ sequence, ok: false, message: messageOf(error), details: detailsOf?.(error) });

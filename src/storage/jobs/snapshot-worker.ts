@@ -41,8 +41,10 @@ function perform(job: SnapshotJob, tell: ReportProgress): unknown {
       database.run("PRAGMA busy_timeout = 5000; PRAGMA query_only = ON");
       writer = new SnapshotWriter(database, () => pace.step());
       return writer.facts;
-    case "read":
-      return new Moved(writer!.read(job.offset, job.length));
+    case "read": {
+      const bytes = writer!.read(job.offset, job.length);
+      return new Moved(bytes, [bytes.buffer]);
+    }
     case "read-into":
       return writer!.readInto(job.offset, new Uint8Array(job.target));
     case "digest":
