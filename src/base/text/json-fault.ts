@@ -21,9 +21,9 @@ const literals = ["true", "false", "null"];
 const escapeOrFault = /\\(?:["\\/bfnrt]|u[0-9a-fA-F]{4})|[\\\u0000-\u001f]/g;
 const closing = { "{": "}", "[": "]" } as const;
 
-/** The first error in a text that JSON.parse refused. Undefined when none is found. */
-export function jsonFault(text: string): JsonFault | undefined {
-  const tokens = new JsonTokens(Buffer.from(text));
+/** The first error in a text, which may be given in UTF-8. Undefined when none is found. */
+export function jsonFault(text: string | Uint8Array): JsonFault | undefined {
+  const tokens = new JsonTokens(typeof text === "string" ? Buffer.from(text) : text);
   const cause = firstFault(tokens);
   if (cause === undefined) return undefined;
   const before = tokens.bytes.subarray(0, tokens.start);

@@ -26,6 +26,12 @@ export interface Write {
   readonly source?: { readonly key: Uint8Array; readonly base: bigint };
 }
 
+/** An array of writes, or a list that creates each write when it is read. */
+export interface WriteList extends Iterable<Write> {
+  readonly length: number;
+  at(index: number): Write | undefined;
+}
+
 export type Many<Item> = Iterable<Item> | AsyncIterable<Item>;
 
 /** Counts the keys that were written or skipped. */
@@ -48,14 +54,14 @@ export class Tally {
 }
 
 /** Expands each rename into a put of the new key and a delete of the old one. */
-export function singleWrites(writes: readonly Write[]): Write[] {
-  return writes.flatMap((write) =>
+export function singleWrites(writes: Iterable<Write>): Write[] {
+  return [...writes].flatMap((write) =>
     write.source === undefined ? [write] : [write, { ...write.source, value: undefined }],
   );
 }
 
 /** Builds a transaction that applies all writes, but only if every key still has its `base` mod revision. */
-export function txnOf(writes: readonly Write[]): TxnRequest {
+export function txnOf(writes: Iterable<Write>): TxnRequest {
   const all = singleWrites(writes);
   return create(TxnRequestSchema, {
     compare: all.flatMap(({ key, base: value }) =>

@@ -17,7 +17,7 @@ import { growthCheckOf, mayReadPrefix } from "../../state/quotas/growth";
 import { quotaKind, recordNameOf } from "../../state/quotas/quota-records";
 import { batchKeys } from "../../state/slices";
 import { checkRoot } from "../auth/permissions";
-import { txnOf, type Write } from "../kv/batches";
+import { txnOf, type WriteList } from "../kv/batches";
 import { type MemberReport, MemberReports, type ReportRow } from "./member-reports";
 import { checkTarget, limitEntries, type QuotaInput, readLimits } from "./quota-input";
 
@@ -98,7 +98,7 @@ export class QuotaService {
   }
 
   /** Predicts from local state whether the writes, taken together, would exceed a limit on bytes or keys. */
-  async forecast(writes: readonly Write[], { caller }: Call): Promise<QuotaError | undefined> {
+  async forecast(writes: WriteList, { caller }: Call): Promise<QuotaError | undefined> {
     const { state } = this.member;
     const check = growthCheckOf(
       state,
@@ -106,11 +106,13 @@ export class QuotaService {
     );
     if (check === undefined) return undefined;
     const pace = pacer();
-    const operations: RequestOp[] = [];
-    for (const write of writes) {
-      operations.push(...txnOf([{ ...write, base: undefined }]).success);
-      await pace();
-    }
+    // The operations of a large import would need many times the memory of its writes, so each is created on demand.
+    const operations = {
+      *toReversed(): Generator<RequestOp, void> {
+        for (let index = writes.length - 1; index >= 0; index--)
+          yield* txnOf([{ ...writes.at(index)!, base: undefined }]).success.toReversed();
+      },
+    };
     for (const steps = check.ofOperations(operations, { keys: batchKeys, left: batchKeys }); ; await pace()) {
       const { done, value: breach } = steps.next();
       if (done) return breach && new QuotaError(breach);

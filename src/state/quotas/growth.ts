@@ -61,7 +61,10 @@ export class GrowthCheck {
   }
 
   /** `operations` are those that a transaction will run, in order, without nesting. */
-  *ofOperations(operations: readonly RequestOp[], slice: Slice): Steps<QuotaBreach | undefined> {
+  *ofOperations(
+    operations: { toReversed(): Iterable<RequestOp> },
+    slice: Slice,
+  ): Steps<QuotaBreach | undefined> {
     const growths = new Map<Quota, Growth>();
     /** The keys whose state after the transaction is counted in `growths`. */
     const written = new Set<string>();
