@@ -39,17 +39,18 @@ export function readJson(bytes: Uint8Array): unknown {
   const text = plain ?? savedText(bytes);
   const utf8 = plain === undefined ? Buffer.from(text) : bytes;
   // Checked before parsing, because the parser takes long for very deep nesting.
-  if (nestsTooDeeply(new JsonTokens(utf8))) throw new BadJson(1, `nesting exceeds ${depthMax} levels`);
+  const writtenNames = countNamesWithinDepth(new JsonTokens(utf8));
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
     // NUL bytes suggest a file damaged by a power cut or a full disk. `savedText` throws a clearer error for them.
     if (text.includes("\0")) savedText(bytes);
-    const { line, cause } = jsonFault(text) ?? { line: 1, cause: String(error) };
+    const { line, cause } = jsonFault(utf8) ?? { line: 1, cause: String(error) };
     throw new BadJson(line, cause);
   }
-  checkNames(new JsonTokens(utf8));
+  // The parser keeps only one of two equal names. Counting is much faster than looking for them.
+  if (countNames(value) !== writtenNames) checkNames(new JsonTokens(utf8));
   return value;
 }
 
@@ -68,14 +69,29 @@ function savedText(bytes: Uint8Array): string {
   }
 }
 
-/** The text need not be valid JSON. The parser stops at an unclosed string, so what follows does not matter. */
-function nestsTooDeeply(tokens: JsonTokens): boolean {
+/**
+ * Counts the names in all objects of a text, and throws if it nests too deeply. The text need not be valid JSON. The parser
+ * stops at an unclosed string, so what follows does not matter.
+ */
+function countNamesWithinDepth(tokens: JsonTokens): number {
   let depth = 0;
+  let names = 0;
   for (let token = tokens.next(); token !== "end" && token !== "unclosed-string"; token = tokens.next()) {
-    if (token === "}" || token === "]") depth--;
-    else if ((token === "{" || token === "[") && ++depth > depthMax) return true;
+    if (token === ":") names++;
+    else if (token === "}" || token === "]") depth--;
+    else if ((token === "{" || token === "[") && ++depth > depthMax)
+      throw new BadJson(1, `nesting exceeds ${depthMax} levels`);
   }
-  return false;
+  return names;
+}
+
+/** Counts the names in all objects of a parsed value. */
+function countNames(value: unknown): number {
+  if (typeof value !== "object" || value === null) return 0;
+  const members: unknown[] = Array.isArray(value) ? value : Object.values(value);
+  let names = members === value ? 0 : members.length;
+  for (const member of members) names += countNames(member);
+  return names;
 }
 
 /** Throws when an object has a name twice, because parsers disagree about which value counts. The text must be valid JSON. */
