@@ -1,10 +1,11 @@
 /** Plans the writes that copy keys, rename them, or undo their changes. */
 import { pacer } from "../api/pacer";
-import { fromBinaryString, toBinaryString } from "../base/bytes";
-import { protectedAmong, sizeOf, type Write } from "../service/kv/batches";
+import { emptyBytes, fromBinaryString, toBinaryString } from "../base/bytes";
+import { protectedAmong, sizeOf, type Write, type WriteList } from "../service/kv/batches";
 import { revertOf } from "../service/restore/revert";
 import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
+import { UniqueKeys } from "./packed-keys";
 import { countSelected, selectedKeys, selectedKeysMax, type Selection, tooManyKeys } from "./selection";
 import { getKey, prefixRange, type ServiceAccess } from "./store";
 import { planWrites, type WritePlan } from "./write-plan";
@@ -31,20 +32,24 @@ export async function planCopy(
   if ((await countSelected(access, selection, revision)) > selectedKeysMax) throw tooManyKeys();
   // Collects the source and target keys of a rename. If a key is both a source and a target, the rename is refused,
   // because the result would depend on the order of the writes.
-  const names = new Set<string>();
-  let renamed = 0;
+  const names = renames ? new UniqueKeys(2 * selectedKeysMax) : undefined;
+  let overlaps = false;
   async function* wanted() {
     for await (const { key, value, lease, modRevision } of selectedKeys(access, selection, revision)) {
-      const copy = { key: Buffer.concat([to, key.subarray(prefix.length)]), value: new Uint8Array(value) };
-      if (renames) {
-        renamed++;
-        names.add(toBinaryString(key)).add(toBinaryString(copy.key));
-        yield { ...copy, lease, source: { key: new Uint8Array(key), base: modRevision } };
-      } else yield copy;
+      const copy = { key: Buffer.concat([to, key.subarray(prefix.length)]), value };
+      if (names === undefined) yield copy;
+      else {
+        for (const name of [key, copy.key]) {
+          const outcome = names.add(name, emptyBytes);
+          if (outcome === "full") throw tooManyKeys();
+          overlaps ||= outcome !== "added";
+        }
+        yield { ...copy, lease, source: { key, base: modRevision } };
+      }
     }
   }
-  const plan = await planWrites(access, wanted(), overwrite);
-  return names.size === 2 * renamed
+  const plan = await planWrites(access, wanted(), overwrite).finally(() => names?.list.records.clear());
+  return !overlaps
     ? plan
     : new Problem("unprocessable", "The source and destination keys overlap.", {
         fix: "Rename to a temporary prefix first.",
@@ -95,16 +100,20 @@ export async function planUndo(
 export function guardsOf(
   { services }: ServiceAccess,
   prefix: Uint8Array,
-  writes: readonly Write[],
+  writes: Iterable<Write>,
 ): Promise<string[]> {
   const { key, rangeEnd } = prefixRange(prefix);
   return protectedAmong(services.protection.covering(key, rangeEnd), writes);
 }
 
-export const sizeOfAll = (writes: readonly Write[]): number =>
-  writes.reduce((sum, write) => sum + sizeOf(write), 0);
+export const sizeOfAll = (writes: Iterable<Write>): number =>
+  Iterator.from(writes).reduce((sum, write) => sum + sizeOf(write), 0);
 
-export function fitsOneTransaction({ services }: ServiceAccess, writes: readonly Write[]): boolean {
-  const operations = writes.length * (writes[0]?.source === undefined ? 1 : 2);
-  return writes.length === 1 || services.browser.fitsOneStep(operations, sizeOfAll(writes));
+export function fitsOneTransaction({ services }: ServiceAccess, writes: WriteList): boolean {
+  const operations = writes.length * (writes.at(0)?.source === undefined ? 1 : 2);
+  if (writes.length === 1) return true;
+  // The count is checked first, because adding up the sizes of a long list would block the event loop.
+  return (
+    services.browser.fitsOneStep(operations, 0) && services.browser.fitsOneStep(operations, sizeOfAll(writes))
+  );
 }

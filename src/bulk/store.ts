@@ -7,6 +7,7 @@ import {
   Compare_CompareTarget as Target,
   type Compare,
   CompareSchema,
+  type RangeRequest,
   RangeRequestSchema,
   RangeResponseSchema,
   type RequestOp,
@@ -42,6 +43,13 @@ interface Found {
   readonly kv: KeyValue | undefined;
 }
 
+const serializableGet = create(RangeRequestSchema, { serializable: true });
+
+/** Copies a template, because `create` takes longer than the lookup of a key. */
+function getRequest(key: Uint8Array, revision: number): RangeRequest {
+  return { ...serializableGet, key, revision: BigInt(revision) };
+}
+
 /**
  * Reads a key with a serializable read, so the value may be stale. To let this member catch up first, call `confirm` in
  * `service/browse/key-browser.ts`.
@@ -51,9 +59,26 @@ export async function getKey(
   key: Uint8Array,
   revision = 0,
 ): Promise<Found> {
-  const request = create(RangeRequestSchema, { key, revision: BigInt(revision), serializable: true });
-  const answer = decodeAnswer(RangeResponseSchema, await services.kv.range(request, call));
+  const answer = decodeAnswer(RangeResponseSchema, await services.kv.range(getRequest(key, revision), call));
   return { revision: Number(answer.header!.revision), kv: answer.kvs[0] };
+}
+
+export type KeyReader = (key: Uint8Array, revision?: number) => Promise<KeyValue | undefined>;
+
+/**
+ * Returns a function that reads many keys as {@link getKey} does. After a missing key, it first looks for the next one in
+ * the key index, which is several times faster than a request. Whatever may be refused is left to a request.
+ */
+export function keyReader(access: ServiceAccess): KeyReader {
+  const { services, call } = access;
+  let wasMissing = false;
+  return async (key, revision = 0) => {
+    const asksIndex = wasMissing && !call.canceled && services.rights.of(call).read(key);
+    if (asksIndex && services.store.keys.range(getRequest(key, revision)).count === 0) return undefined;
+    const { kv } = await getKey(access, key, revision);
+    wasMissing = kv === undefined;
+    return kv;
+  };
 }
 
 /** Counts the keys in a range at a revision. */

@@ -2,7 +2,7 @@
 import { refuse } from "../base/errors";
 import type { TxnRequest } from "../proto/gen/etcd/rpc_pb";
 import type { JobView } from "../service/jobs";
-import { Tally, type Write, writeAll } from "../service/kv/batches";
+import { Tally, type WriteList, writeAll } from "../service/kv/batches";
 import { plainLine } from "../values/visible";
 import type { ServiceAccess } from "./store";
 
@@ -26,7 +26,7 @@ interface WriteJobOptions {
 
 export function startWriteJob(
   { services, call }: ServiceAccess,
-  writes: readonly Write[],
+  writes: WriteList,
   { skipped, isAttended = false }: WriteJobOptions = {},
 ): JobView<WriteJobResult> {
   // After a failed job, a client would have to assume that some keys were written.

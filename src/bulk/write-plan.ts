@@ -3,18 +3,22 @@ import { pacer } from "../api/pacer";
 import type { QuotaError } from "../base/errors";
 import { bytesOf, plural, written } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
-import { singleWrites, sizeOf, type Write } from "../service/kv/batches";
+import { singleWrites, sizeOf, type Write, type WriteList } from "../service/kv/batches";
 import { Problem } from "../api/http/problem";
 import { plainLine } from "../values/visible";
-import { getKey, type ServiceAccess } from "./store";
+import { garbageCollector } from "./garbage";
+import { PackedWrites } from "./packed-writes";
+import { type KeyReader, keyReader, type ServiceAccess } from "./store";
 
 export const planBytesMax = 64 * 1024 * 1024;
+/** A preview shows less than this of the start and the end of a value. */
+const listedEndBytes = 256;
 
 interface PlannedKey {
   readonly key: Uint8Array;
   readonly kind: "new" | "changed" | "deleted";
   readonly bytes: number;
-  /** The requested value, even if the key is skipped. Undefined for a deletion. */
+  /** The requested value, even if the key is skipped. A long one lacks its middle. Undefined for a deletion. */
   readonly value: Uint8Array | undefined;
 }
 
@@ -32,9 +36,11 @@ export interface WritePlan {
   readonly conflicts: number;
   /** Number of keys with a lease that are overwritten without one, as a put without a lease does. */
   readonly detached: number;
+  /** The total size of the keys and values to be written. */
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
-  readonly writes: readonly Write[];
+  /** Their `bytes` is the memory that they occupy. */
+  readonly writes: WriteList & { readonly bytes: number };
   /** The first key to be written for which the user lacks write permission. */
   readonly forbidden: Uint8Array | undefined;
   /** Set if the writes would exceed a quota. They must not be started then, because they would fail halfway. */
@@ -59,6 +65,7 @@ interface PlanOptions {
 /**
  * Plans the requested writes by comparing them with the store. Writes that would change nothing are left out. Throws a
  * Problem if a new value is too large for a request. The size is not checked again when the plan is applied.
+ * The plan has its own copy of everything that it needs from `keys`.
  */
 export async function planWrites(
   access: ServiceAccess,
@@ -73,8 +80,10 @@ export async function planWrites(
   const may = access.services.rights.of(access.call);
   let forbidden: Uint8Array | undefined;
   const pace = pacer();
+  const collectGarbage = garbageCollector("young");
+  const read = keyReader(access);
   const first: PlannedKey[] = [];
-  const writes: Write[] = [];
+  const writes = new PackedWrites();
 
   /** Counts a key, and lists it if it is among the first that differ. Returns whether it needs a write. */
   async function tally(wanted: Wanted, current: KeyValue | undefined): Promise<boolean> {
@@ -86,9 +95,15 @@ export async function planWrites(
       return source !== undefined;
     }
     const isSkipped = kind === "changed" && !overwrite;
-    if (first.length < shownMax) first.push({ key, kind, bytes: (value ?? current!.value).length, value });
+    if (first.length < shownMax)
+      first.push({
+        key: new Uint8Array(key),
+        kind,
+        bytes: (value ?? current!.value).length,
+        value: value && endsOf(value),
+      });
     counts[kind === "new" ? "created" : kind]++;
-    if (unchangedSince !== undefined && (await isConflict(access, key, current, isSkipped, unchangedSince))) {
+    if (unchangedSince !== undefined && (await isConflict(read, key, current, isSkipped, unchangedSince))) {
       counts.conflicts++;
       return false;
     }
@@ -99,7 +114,8 @@ export async function planWrites(
 
   for await (const wanted of keys) {
     await pace();
-    const { kv } = await getKey(access, wanted.key);
+    const kv = await read(wanted.key);
+    collectGarbage(wanted.key.length + (kv?.value.length ?? 0));
     if (!(await tally(wanted, kv))) continue;
     bytes += wanted.key.length + (wanted.value?.length ?? 0);
     if (bytes > planBytesMax) {
@@ -113,7 +129,21 @@ export async function planWrites(
     writes.push(write);
   }
   const overQuota = forbidden ? undefined : await access.services.quotas.forecast(writes, access.call);
-  return { revision, ...counts, bytes, first, writes, forbidden, overQuota };
+  return {
+    revision,
+    ...counts,
+    bytes,
+    first,
+    writes,
+    forbidden: forbidden && new Uint8Array(forbidden),
+    overQuota,
+  };
+}
+
+function endsOf(value: Uint8Array): Uint8Array {
+  return value.length <= 2 * listedEndBytes
+    ? new Uint8Array(value)
+    : Buffer.concat([value.subarray(0, listedEndBytes), value.subarray(-listedEndBytes)]);
 }
 
 function requireRetained(access: ServiceAccess, previewRevision: bigint): void {
@@ -163,12 +193,12 @@ export function planWarnings({ detached }: WritePlan): string[] {
  * already existed then and is skipped anyway.
  */
 async function isConflict(
-  access: ServiceAccess,
+  read: KeyReader,
   key: Uint8Array,
   current: KeyValue | undefined,
   isSkipped: boolean,
   revision: bigint,
 ): Promise<boolean> {
-  if (current === undefined) return (await getKey(access, key, Number(revision))).kv !== undefined;
+  if (current === undefined) return (await read(key, Number(revision))) !== undefined;
   return (isSkipped ? current.createRevision : current.modRevision) > revision;
 }

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { PlainCall } from "../api/plain-call";
 import type { BodyWriter } from "../api/http/answer";
+import { PackedWrites } from "../bulk/packed-writes";
 import { join } from "./html";
 import { LiveRooms } from "./live";
 import { Plans } from "./pages/keys/plan";
@@ -23,8 +24,9 @@ test("a user with all live pages open does not lock out another user", async () 
   }
 });
 
-test("one user's plans evict only that user's plans", () => {
-  const plans = new Plans("m1");
+function planOf(valueBytes: number) {
+  const writes = new PackedWrites();
+  writes.push({ key: Uint8Array.of(1), value: new Uint8Array(valueBytes), base: 0n });
   const counts = {
     revision: 1,
     created: 0,
@@ -36,18 +38,35 @@ test("one user's plans evict only that user's plans", () => {
     detached: 0,
     bytes: 0,
   };
-  const plan = {
+  return {
     ...counts,
     first: [],
-    writes: [],
+    writes,
     forbidden: undefined,
     verb: "",
     done: "",
     fresh: true,
     facts: join([]),
   };
+}
+
+test("one user's plans evict only that user's plans", () => {
+  const plans = new Plans("m1");
+  const plan = planOf(0);
   const [ofBob, ofAlice] = [plans.keep(plan, 0, "bob"), plans.keep(plan, 0, "alice")];
   for (let count = 0; count < 256; count++) plans.keep(plan, 0, "alice");
   expect(plans.take(ofBob, 0)).toBe(plan);
-  expect(() => plans.take(ofAlice, 0)).toThrow("has expired");
+  expect(() => plans.take(ofAlice, 0)).toThrow("was discarded");
+  expect(() => plans.take(ofBob, 0)).toThrow("has expired or was already applied");
+});
+
+test("stored plans stay within their memory limit, and a plan that cannot be stored is refused", () => {
+  const plans = new Plans("m1", 100_000);
+  const [older, newer] = [plans.keep(planOf(60_000), 0, "alice"), plans.keep(planOf(45_000), 0, "alice")];
+  expect(() => plans.take(older, 0)).toThrow(
+    "discarded to free memory for newer previews. Nothing was written.",
+  );
+  expect(() => plans.keep(planOf(100_000), 0, "alice")).toThrow("this member's limit for previews is");
+  expect(() => plans.keep(planOf(60_000), 0, "bob")).toThrow("previews of other users");
+  expect(plans.take(newer, 0).writes.bytes).toBeWithin(45_000, 46_000);
 });

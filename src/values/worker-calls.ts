@@ -2,7 +2,7 @@
 import { Gate } from "../api/gate";
 import { messageOf } from "../base/errors";
 import { Problem } from "../api/http/problem";
-import { OnDemandThread, serveJobs } from "../base/worker-thread";
+import { Moved, OnDemandThread, serveJobs } from "../base/worker-thread";
 
 type Functions = Readonly<Record<string, (...parameters: never[]) => unknown>>;
 
@@ -10,6 +10,10 @@ interface FunctionCall {
   readonly name: string;
   readonly parameters: unknown[];
 }
+
+/** A function may wrap its result in {@link Moved}. */
+type Unwrapped<Result> = Result extends Moved<infer Value> ? Value : Result;
+type ResultOf<Offered extends Functions[string]> = Unwrapped<Awaited<ReturnType<Offered>>>;
 
 type ProblemFields = Pick<Problem, "kind" | "details">;
 
@@ -37,12 +41,15 @@ export class WorkerCalls<Offered extends Functions> {
     );
   }
 
-  /** Rethrows the function's Problems. Throws a Problem at the time limit, and `overloaded` if the queue is full. */
+  /**
+   * Rethrows the function's Problems. Throws a Problem at the time limit, and `overloaded` if the queue is full.
+   * A parameter that is an `ArrayBuffer` is moved to the Worker, so the caller loses access to it.
+   */
   call<Name extends keyof Offered & string>(
     name: Name,
     ...parameters: Parameters<Offered[Name]>
-  ): Promise<Awaited<ReturnType<Offered[Name]>>> {
-    return this.#gate.pass(async (): Promise<Awaited<ReturnType<Offered[Name]>>> => {
+  ): Promise<ResultOf<Offered[Name]>> {
+    return this.#gate.pass(async (): Promise<ResultOf<Offered[Name]>> => {
       const { timeoutMs } = this.limits;
       const timer = setTimeout(() => {
         const message = `The data could not be processed within ${timeoutMs / 1_000} s.`;
@@ -50,7 +57,8 @@ export class WorkerCalls<Offered extends Functions> {
         this.#thread.terminate(new Problem("unprocessable", message, { fix }));
       }, timeoutMs);
       try {
-        return await this.#thread.run({ name, parameters });
+        const buffers = (parameters as unknown[]).filter((parameter) => parameter instanceof ArrayBuffer);
+        return await this.#thread.run(new Moved({ name, parameters }, buffers));
       } catch (error) {
         throw error instanceof Problem
           ? error

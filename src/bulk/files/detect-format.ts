@@ -15,12 +15,24 @@ const unsupportedFormats = [
 
 const yamlStart = /^(?:---(?:\s|$)|%YAML |[?-] |.*:(?:\s|$))/;
 
+const inspectedCharactersMax = 4_096;
+
+/** The first characters of a text without the white space around it. A line may be the whole file, so little is decoded. */
+function trimmedStartOf(text: Buffer): string {
+  const start = text.toString("utf8", 0, 16 * inspectedCharactersMax).trim();
+  return (start.length > inspectedCharactersMax + 1 ? start : text.toString().trim()).slice(
+    0,
+    inspectedCharactersMax,
+  );
+}
+
 /** Throws a Problem if the text is in none of the formats. */
-export function detectFormat(text: string, name: string): "json" | "yaml" | "env" | "etcdctl" {
+export function detectFormat(text: Buffer, name: string): "json" | "yaml" | "env" | "etcdctl" {
   if (isHexOutput(text)) return "etcdctl";
   const isNamedYaml = /\.ya?ml$/i.test(name);
-  for (const [whole, line] of linesOf(text)) {
-    const first = whole.trim().slice(0, 4_096);
+  for (const { line, start, end } of linesOf(text)) {
+    const whole = text.subarray(start, end);
+    const first = trimmedStartOf(whole);
     if (first === "" || first.startsWith("#")) continue;
     const cause = unsupportedFormats.find(([pattern]) => pattern.test(first))?.[1];
     if (cause !== undefined) throw badLine(line, cause);
@@ -29,7 +41,7 @@ export function detectFormat(text: string, name: string): "json" | "yaml" | "env
     if (envAssignment.test(first) || (/\.env$/i.test(name) && !yamlStart.test(first))) return "env";
     if (/\.(?:nd)?jsonl?$/i.test(name) && /^\/[/*]/.test(first)) return "json";
     if (yamlStart.test(first)) return "yaml";
-    if (line === 1 && keyLike.test(whole) && whole.includes("/")) return "etcdctl";
+    if (line === 1 && keyLike.test(whole.toString()) && whole.includes("/")) return "etcdctl";
     throw badLine(
       line,
       "cannot detect the file format. Expected JSON, key: value or NAME=value. If the file is the plain " +
@@ -50,10 +62,14 @@ const wrapperFields = new Set("keys kvs header revision count more cursor end".s
 const inspectedFieldsMax = 100;
 
 /** Whether JSON text maps keys to values, as opposed to listing entries. Throws a Problem if it could be either. */
-export function isJsonMap(text: string): boolean {
+export function isJsonMap(text: Buffer): boolean {
   const fields = topLevelFields(text);
   if (fields === undefined) return false;
-  if (fields.has("action") && fields.get("node") === "{" && /"(?:modifiedIndex|dir)"\s*:/.test(text)) {
+  if (
+    fields.has("action") &&
+    fields.get("node") === "{" &&
+    /"(?:modifiedIndex|dir)"\s*:/.test(text.toString())
+  ) {
     throw new Problem("bad-body", "The file is a response of etcd's v2 API, which is not supported.", {
       fix: "Convert it with: jq '[.node | .. | objects | select(.value) | {key, value}]'",
     });
@@ -64,7 +80,7 @@ export function isJsonMap(text: string): boolean {
     fields.get("keys") === "[" ||
     fields.get("kvs") === "[" ||
     (fields.has("end") && hasAny("revision", "count")) ||
-    /^\s*\{\s*"header"\s*:\s*\{\s*"(?:cluster_id|revision)"/.test(text);
+    /^\{\s*"header"\s*:\s*\{\s*"(?:cluster_id|revision)"/.test(trimmedStartOf(text));
   if (!isEntry && !isWrapper) return true;
   if (fields.keys().every((name) => (isEntry ? entryFields : wrapperFields).has(name))) return false;
   throw new Problem(
@@ -75,8 +91,8 @@ export function isJsonMap(text: string): boolean {
 }
 
 /** Maps each top-level field to the first token of its value. Undefined if the text is not one object. */
-function topLevelFields(text: string): Map<string, JsonToken> | undefined {
-  const tokens = new JsonTokens(Buffer.from(text));
+function topLevelFields(text: Buffer): Map<string, JsonToken> | undefined {
+  const tokens = new JsonTokens(text);
   if (tokens.next() !== "{") return undefined;
   const fields = new Map<string, JsonToken>();
   let name = "";

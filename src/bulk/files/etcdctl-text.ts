@@ -3,8 +3,9 @@
  * misread as further keys. So if the format was auto-detected, plausibility checks reject almost all such files.
  */
 import type { Problem } from "../../api/http/problem";
-import { type FileText, linesOf } from "./file-text";
-import { badLine, type FoundKeys, type ImportedKey } from "./found-keys";
+import type { PackedKeys } from "../packed-keys";
+import { type FileText, hasCharacter, linesOf, startsWith } from "./file-text";
+import { badLine, type FoundKeys } from "./found-keys";
 
 const useJson = "Plain output cannot represent multi-line or binary values; export with etcdctl get -w json";
 const orSpecify = "If keys and values do alternate line by line, specify the format etcdctl";
@@ -13,16 +14,16 @@ const orSpecify = "If keys and values do alternate line by line, specify the for
 export const keyLike = /^[^\s,;"'{}<>|`]+$/;
 
 /** Whether a text is the output of `etcdctl get --hex`, which escapes every byte. */
-export function isHexOutput(text: string): boolean {
-  return text.startsWith("\\x") && !/[^\\x\da-f\s]/.test(text);
+export function isHexOutput(text: Buffer): boolean {
+  return startsWith(text, "\\x") && !hasCharacter(text, /[^\\x\da-f\s]/);
 }
 
 /** Unlike plain output, this form represents any key and value. */
-function readHex(text: string, found: FoundKeys): void {
+function readHex(text: Buffer, found: FoundKeys): void {
   let key: Uint8Array | undefined;
   let last = 0;
-  for (const [whole, line] of linesOf(text)) {
-    const escaped = whole.trim();
+  for (const { line, start, end } of linesOf(text)) {
+    const escaped = text.toString("utf8", start, end).trim();
     const bytes = Buffer.from(escaped.replaceAll("\\x", ""), "hex");
     if (bytes.length * 4 !== escaped.length)
       throw badLine(line, "incomplete \\x escape. The file may be truncated");
@@ -35,7 +36,7 @@ function readHex(text: string, found: FoundKeys): void {
 }
 
 function refuseKeysOnly(found: FoundKeys): void {
-  if (found.keys.every(({ value }) => value.length === 0))
+  if (Iterator.from(found.keys).every(({ value }) => value.length === 0))
     throw badLine(
       2,
       "all values are empty, as in the output of etcdctl get --keys-only. Export the values as well",
@@ -55,20 +56,19 @@ export function readEtcdctlText(file: FileText, found: FoundKeys, isSpecified: b
     found.warn(
       "The file mixes line endings. Carriage returns were read as line endings, not as part of a value.",
     );
-  const contentEnd = file.text.trimEnd().length;
-  let offset = 0;
+  let contentEnd: number | undefined;
   let key: string | undefined;
   let last = 0;
-  for (const [text, line] of linesOf(file.text)) {
-    if (key === undefined && offset >= contentEnd) {
+  for (const { line, start, end } of linesOf(file.text)) {
+    const text = file.text.toString("utf8", start, end);
+    if (key === undefined && text.trim() === "" && start >= (contentEnd ??= contentEndOf(file.text))) {
       found.warnAt(line, "trailing blank lines were ignored, although they may be part of the last value");
       break;
     }
-    offset += text.length + 1;
     last = line;
     if (/(?!\t)\p{Cc}/u.test(text)) throw ambiguous(line, "the line contains control characters");
     if (key !== undefined) {
-      found.add(Buffer.from(key), Buffer.from(text), line - 1);
+      found.add(Buffer.from(key), file.text.subarray(start, end), line - 1);
       key = undefined;
       continue;
     }
@@ -85,14 +85,24 @@ export function readEtcdctlText(file: FileText, found: FoundKeys, isSpecified: b
   refuseKeysOnly(found);
   if (
     !isSpecified &&
-    found.keys.every(({ key, value }, at) => isBetween(key, value, found.keys[at + 1]?.key))
+    Iterator.from(found.keys).every(({ key, value }, at) =>
+      isBetween(key, value, found.keys.get(at + 1)?.key),
+    )
   )
     throw badLine(2, `the file looks like a list of keys without values. ${orSpecify}`);
   found.warn(`Every second line was read as a value. ${useJson} if you have such values.`);
 }
 
-function isNextKey(keys: readonly ImportedKey[], text: string): boolean {
-  const previous = keys.at(-1)?.key;
+/** The end of the last line that is not blank. */
+function contentEndOf(text: Buffer): number {
+  return linesOf(text).reduce(
+    (last, { start, end }) => (/\S/.test(text.toString("utf8", start, end)) ? end : last),
+    0,
+  );
+}
+
+function isNextKey(keys: PackedKeys, text: string): boolean {
+  const previous = keys.get(keys.length - 1)?.key;
   return keyLike.test(text) && (previous === undefined || follows(previous, Buffer.from(text)));
 }
 

@@ -1,4 +1,7 @@
-/** Decodes an import file in any encoding, and normalizes its line endings. */
+/**
+ * Decodes an import file in any encoding, and normalizes its line endings. The text stays in UTF-8: a string of
+ * the whole file would be a second copy, of twice the size if a single character is outside Latin-1.
+ */
 import { isUtf8 } from "node:buffer";
 import { toBinaryString } from "../../base/bytes";
 import { Problem } from "../../api/http/problem";
@@ -6,11 +9,15 @@ import { plainLine } from "../../values/visible";
 import { badLine, type FoundKeys } from "./found-keys";
 
 export interface FileText {
-  /** Without a byte order mark. Every line ending is "\n". */
-  readonly text: string;
+  /** Valid UTF-8 without a byte order mark. Every line ending is "\n". */
+  readonly text: Buffer;
   readonly encoding: string;
   readonly hasMixedLineEndings: boolean;
 }
+
+const [lineFeed, carriageReturn, controlZ] = [0x0a, 0x0d, 0x1a];
+/** How much is decoded at a time. It is a multiple of the size of a UTF-32 character. */
+const pieceBytes = 64 * 1024;
 
 /* oxlint-disable no-control-regex */
 const byteOrderMarks = [
@@ -38,13 +45,17 @@ const binaryFiles = [
 ] as const;
 /* oxlint-enable no-control-regex */
 
-function lineAt(text: string, index: number): number {
-  const before = text.slice(0, index).replaceAll(/\r\n?/g, "\n");
-  return 1 + countNewlines(before, 0, before.length);
+/** The line of an offset, in a text whose line endings have not been normalized. */
+function lineAt(text: Uint8Array, offset: number): number {
+  let line = 1;
+  for (let at = 0; at < offset; at++)
+    if (text[at] === lineFeed || (text[at] === carriageReturn && text[at + 1] !== lineFeed)) line++;
+  return line;
 }
 
-/** Throws a Problem if the file is not text. */
-export function readFileText(file: Uint8Array, specified: string | undefined, found: FoundKeys): FileText {
+/** Throws a Problem if the file is not text. To save memory, the result may overwrite `bytes`. */
+export function readFileText(bytes: Uint8Array, specified: string | undefined, found: FoundKeys): FileText {
+  const file = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   const start = toBinaryString(file.subarray(0, 32));
   const matching = (table: readonly (readonly [RegExp, string])[]): string | undefined =>
     table.find(([pattern]) => pattern.test(start))?.[1];
@@ -52,50 +63,84 @@ export function readFileText(file: Uint8Array, specified: string | undefined, fo
   if (binary !== undefined) throw new Problem("bad-body", binary);
   const known = matching(byteOrderMarks) ?? specified ?? matching(zeroPatterns);
   const encoding = known ?? (isUtf8(file) || file.includes(0) ? "utf-8" : legacyEncoding(file, found));
-  const raw = decoded(file, encoding);
+  const text = checkedUtf8(file, encoding);
   // DOS programs end a text with Ctrl+Z.
-  const text = raw.endsWith("\x1a") ? raw.slice(0, -1) : raw;
-  return {
-    text: text.replaceAll(/\r\n?/g, "\n"),
-    encoding,
-    hasMixedLineEndings: [/\r\n/, /\r(?!\n)/, /(?<!\r)\n/].filter((ending) => ending.test(text)).length > 1,
-  };
+  return { encoding, ...normalizeLineEndings(text.at(-1) === controlZ ? text.subarray(0, -1) : text) };
+}
+
+/** Works in place. */
+function normalizeLineEndings(text: Buffer): Omit<FileText, "encoding"> {
+  if (!text.includes(carriageReturn)) return { text, hasMixedLineEndings: false };
+  const endings = new Set<string>();
+  let end = 0;
+  for (let at = 0; at < text.length; at++) {
+    const byte = text[at]!;
+    if (byte === lineFeed) endings.add("LF");
+    else if (byte === carriageReturn) {
+      const isPair = text[at + 1] === lineFeed;
+      endings.add(isPair ? "CRLF" : "CR");
+      if (isPair) at++;
+    }
+    text[end++] = byte === carriageReturn ? lineFeed : byte;
+  }
+  return { text: text.subarray(0, end), hasMixedLineEndings: endings.size > 1 };
 }
 
 /** Nothing in a file identifies a legacy encoding, so the guess comes with a warning that shows its effect. */
-function legacyEncoding(file: Uint8Array, found: FoundKeys): string {
-  const lenient = Buffer.from(file).toString();
-  const line = lineAt(lenient, lenient.indexOf("\ufffd"));
+function legacyEncoding(file: Buffer, found: FoundKeys): string {
   // Valid sequences beside invalid ones indicate damaged UTF-8 or a multi-byte encoding.
-  if (/[^\p{ASCII}\ufffd]/u.test(lenient))
-    throw badLine(line, "the text is not valid UTF-8. Specify the file's encoding, or save it as UTF-8");
+  if (hasCharacter(file, /[^\p{ASCII}\ufffd]/u)) {
+    const lenient = toUtf8(file, "utf-8");
+    throw badLine(
+      lineAt(lenient, lenient.indexOf("\ufffd")),
+      "the text is not valid UTF-8. Specify the file's encoding, or save it as UTF-8",
+    );
+  }
   const at = file.findIndex((byte) => byte > 0x7f);
   const character = new TextDecoder("windows-1252").decode(file.subarray(at, at + 1));
   found.warn(
-    `The file is not valid UTF-8 and was read as Windows-1252, so line ${line} contains "${plainLine(Buffer.from(character))}". If that is wrong, specify the encoding.`,
+    `The file is not valid UTF-8 and was read as Windows-1252, so line ${lineAt(file, at)} contains "${plainLine(Buffer.from(character))}". If that is wrong, specify the encoding.`,
   );
   return "windows-1252";
 }
 
-function decoded(file: Uint8Array, encoding: string): string {
-  const decode = (fatal: boolean): string =>
-    /^utf-32[lb]e$/.test(encoding)
-      ? fromUtf32(file, encoding === "utf-32le", fatal)
-      : decoderOf(encoding, fatal).decode(file);
-  const text = decode(false);
-  const zero = text.indexOf("\0");
+function checkedUtf8(file: Buffer, encoding: string): Buffer {
+  const isReady = encoding === "utf-8" && isUtf8(file);
+  const text = isReady ? file.subarray(startsWith(file, "\ufeff") ? 3 : 0) : toUtf8(file, encoding);
+  const zero = text.indexOf(0);
   if (zero !== -1) {
     throw badLine(
       lineAt(text, zero),
       "the file contains NUL bytes, so it is binary or damaged. To export binary values from etcd, use etcdctl get -w json",
     );
   }
-  const replaced = text.indexOf("\ufffd");
+  const replaced = isReady ? -1 : text.indexOf("\ufffd");
   try {
     // The file itself may contain U+FFFD.
-    return replaced === -1 ? text : decode(true);
+    if (replaced !== -1) decodedPieces(file, encoding, true).forEach(() => {});
+    return text;
   } catch {
     throw badLine(lineAt(text, replaced), `the text is not valid ${encoding.toUpperCase()}`);
+  }
+}
+
+/** Replaces invalid characters with U+FFFD. Decodes twice, because the first pass finds the size of the result. */
+function toUtf8(file: Uint8Array, encoding: string): Buffer {
+  const text = Buffer.alloc(
+    decodedPieces(file, encoding).reduce((sum, piece) => sum + Buffer.byteLength(piece), 0),
+  );
+  let end = 0;
+  for (const piece of decodedPieces(file, encoding)) end += text.write(piece, end);
+  return text;
+}
+
+function* decodedPieces(file: Uint8Array, encoding: string, fatal = false): Generator<string, void> {
+  const isUtf32 = /^utf-32[lb]e$/.test(encoding);
+  const decoder = decoderOf(isUtf32 ? "utf-16le" : encoding, fatal);
+  for (let at = 0; at < file.length; at += pieceBytes) {
+    const piece = file.subarray(at, at + pieceBytes);
+    const stream = at + pieceBytes < file.length;
+    yield decoder.decode(isUtf32 ? utf32ToUtf16(piece, encoding === "utf-32le") : piece, { stream });
   }
 }
 
@@ -110,30 +155,55 @@ function decoderOf(encoding: string, fatal: boolean): TextDecoder {
 }
 
 /** `TextDecoder` does not support UTF-32. */
-function fromUtf32(file: Uint8Array, isLittleEndian: boolean, fatal: boolean): string {
-  const view = new DataView(file.buffer, file.byteOffset, file.length);
-  const utf16 = Buffer.alloc(file.length + 2);
+function utf32ToUtf16(piece: Uint8Array, isLittleEndian: boolean): Uint8Array {
+  const view = new DataView(piece.buffer, piece.byteOffset, piece.length);
+  const utf16 = Buffer.alloc(piece.length + 2);
   let end = 0;
-  for (let at = 0; at < file.length; at += 4) {
-    const code = at + 4 > file.length ? Infinity : view.getUint32(at, isLittleEndian);
+  for (let at = 0; at < piece.length; at += 4) {
+    const code = at + 4 > piece.length ? Infinity : view.getUint32(at, isLittleEndian);
     // An unpaired surrogate makes the decoder report the invalid character.
     end += utf16.write(code > 0x10ffff ? "\udc00" : String.fromCodePoint(code), end, "utf16le");
   }
-  return new TextDecoder("utf-16le" as Bun.Encoding, { fatal }).decode(utf16.subarray(0, end));
+  return utf16.subarray(0, end);
 }
 
-/** Yields the lines of a text with their numbers, without building an array of them. */
-export function* linesOf(text: string): Generator<readonly [text: string, line: number], void> {
+/** Whether a UTF-8 text has a character that matches `pattern`. */
+export function hasCharacter(text: Uint8Array, pattern: RegExp): boolean {
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  for (let at = 0; at < text.length; at += pieceBytes)
+    if (pattern.test(decoder.decode(text.subarray(at, at + pieceBytes), { stream: true }))) return true;
+  return false;
+}
+
+export function startsWith(text: Buffer, start: string): boolean {
+  return text.toString("utf8", 0, Buffer.byteLength(start)) === start;
+}
+
+/** The offset of the line ending at or after `from`, or the end of the text. */
+export function lineEndOf(text: Buffer, from: number): number {
+  const end = text.indexOf(lineFeed, from);
+  return end === -1 ? text.length : end;
+}
+
+interface Line {
+  /** The line's number, from 1. */
+  readonly line: number;
+  /** The line's range in the text, without its line ending. */
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Yields the lines of a text without building an array of them. */
+export function* linesOf(text: Buffer): Generator<Line, void> {
   for (let [start, line] = [0, 1]; start < text.length; line++) {
-    const newline = text.indexOf("\n", start);
-    const end = newline === -1 ? text.length : newline;
-    yield [text.slice(start, end), line];
+    const end = lineEndOf(text, start);
+    yield { line, start, end };
     start = end + 1;
   }
 }
 
-export function countNewlines(text: string, from: number, to: number): number {
+export function countNewlines(text: Uint8Array, from: number, to: number): number {
   let count = 0;
-  for (let at = from; at < to; at++) if (text.charCodeAt(at) === 0x0a) count++;
+  for (let at = from; at < to; at++) if (text[at] === lineFeed) count++;
   return count;
 }

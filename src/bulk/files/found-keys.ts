@@ -1,19 +1,15 @@
 /** Collects the keys and warnings of an import file, and enforces the limits that all formats share. */
-import { toBinaryString } from "../../base/bytes";
 import { countOf } from "../../base/text/format";
 import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
+import { garbageCollector } from "../garbage";
+import { type PackedKeys, UniqueKeys } from "../packed-keys";
 import { importKeysMax } from "./formats";
 
 /** Nested keys repeat their parents' names, and YAML aliases repeat values, so keys can outgrow their file. */
 const totalBytesMax = 64 * 1024 ** 2;
 const listedLinesMax = 5;
 const slash = 0x2f;
-
-export interface ImportedKey {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array;
-}
 
 /** `cause` is one or more sentences without the last period. */
 export function badLine(line: number, cause: string): Problem {
@@ -51,23 +47,28 @@ export const commonWarnings = {
 } as const;
 
 export class FoundKeys {
-  readonly keys: ImportedKey[] = [];
-  readonly #lines = new Map<string, number>();
+  readonly #unique = new UniqueKeys(importKeysMax);
+  /** The line of each key. */
+  readonly #lines = new Uint32Array(importKeysMax);
   readonly #fileWarnings: string[] = [];
   readonly #lineWarnings = new Map<string, { readonly lines: number[]; more: number }>();
+  readonly #collectGarbage = garbageCollector("full");
   #bytes = 0;
+
+  get keys(): PackedKeys {
+    return this.#unique.list;
+  }
 
   add(key: Uint8Array, value: Uint8Array, line: number): void {
     if (key.length === 0) throw badLine(line, "the key is empty");
     this.charge(key.length + value.length, line);
-    const name = toBinaryString(key);
-    const first = this.#lines.get(name);
-    if (first !== undefined)
-      throw badLine(line, `duplicate key ${quoted(key)}, first defined on line ${first}`);
-    if (this.keys.length >= importKeysMax)
+    const outcome = this.#unique.add(key, value);
+    if (outcome === "full")
       throw badLine(line, `the file contains more than ${countOf(importKeysMax)} keys. Split the file`);
-    this.#lines.set(name, line);
-    this.keys.push({ key, value });
+    if (outcome !== "added")
+      throw badLine(line, `duplicate key ${quoted(key)}, first defined on line ${this.#lines[outcome]}`);
+    this.#lines[this.keys.length - 1] = line;
+    this.#collectGarbage(key.length + value.length);
   }
 
   /** Counts bytes toward the size limit. Readers also call this for the inner levels of a nested file. */

@@ -2,16 +2,19 @@ import { describe, expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { slowTest } from "../../../test/tools/slow-test";
 import { byteField } from "../../api/http/byte-fields";
+import type { KeyAndValue } from "../packed-keys";
 import { formatChoices, type ReadOptions, supportedFormats } from "./formats";
-import type { ImportedKey } from "./found-keys";
 import { readImport } from "./import-file";
 
 const keys = fc.uniqueArray(
   fc.record({ key: fc.uint8Array({ minLength: 1, maxLength: 8 }), value: fc.uint8Array({ maxLength: 12 }) }),
   { minLength: 1, maxLength: 8, selector: ({ key }) => Buffer.from(key).toString("latin1") },
 );
-const plain = (all: readonly ImportedKey[]): string[] =>
-  all.map(({ key, value }) => `${Buffer.from(key).toString("hex")}=${Buffer.from(value).toString("hex")}`);
+const plain = (all: Iterable<KeyAndValue>): string[] =>
+  Array.from(
+    all,
+    ({ key, value }) => `${Buffer.from(key).toString("hex")}=${Buffer.from(value).toString("hex")}`,
+  );
 
 test("an export round-trips in every format", async () => {
   await fc.assert(
@@ -49,7 +52,7 @@ const ofEtcd = (key: string, value?: string): object => ({
 });
 const texts = async (file: string | Uint8Array, options?: ReadOptions): Promise<Record<string, string>> =>
   Object.fromEntries(
-    (await readImport(Buffer.from(file as string), options)).keys.map(({ key, value }) => [
+    Array.from((await readImport(Buffer.from(file as string), options)).keys, ({ key, value }) => [
       Buffer.from(key).toString(),
       Buffer.from(value).toString(),
     ]),

@@ -1,9 +1,10 @@
 /** Parses an import file in any format. Parsing blocks, so the server does it in a Worker (`uploaded-keys.ts`). */
 import { Problem } from "../../api/http/problem";
+import type { PackedKeys } from "../packed-keys";
 import { detectFormat, isJsonMap } from "./detect-format";
 import { readEnv } from "./env-file";
 import { readEtcdctlText } from "./etcdctl-text";
-import { type FileText, readFileText } from "./file-text";
+import { type FileText, hasCharacter, readFileText, startsWith } from "./file-text";
 import {
   type FormatChoice,
   type ImportFormat,
@@ -13,12 +14,12 @@ import {
   yamlLease,
   yamlStart,
 } from "./formats";
-import { FoundKeys, type ImportedKey } from "./found-keys";
+import { FoundKeys } from "./found-keys";
 import { readJsonList } from "./json-list";
 import { readJsonMap } from "./json-map";
 
 export interface ImportFile {
-  readonly keys: readonly ImportedKey[];
+  readonly keys: PackedKeys;
   readonly format: ImportFormat;
   readonly encoding: string;
   /** Reasons why the keys may be incomplete or not as intended. */
@@ -32,14 +33,14 @@ const readAs: Readonly<Record<string, string>> = {
   etcdctl: "etcdctl plain output",
 };
 
-/** Throws a Problem that states the line, the cause and the supported formats. */
+/** Throws a Problem that states the line, the cause and the supported formats. May overwrite `bytes`. */
 export async function readImport(bytes: Uint8Array, options: ReadOptions = {}): Promise<ImportFile> {
   const { name = "", format: specified = "auto" } = options;
   const found = new FoundKeys();
   let choice = specified;
   try {
     const file = readFileText(bytes, options.encoding, found);
-    if (!/\S/.test(file.text)) throw new Problem("bad-body", "The file is empty.");
+    if (!hasCharacter(file.text, /\S/)) throw new Problem("bad-body", "The file is empty.");
     if (choice === "auto") choice = detectFormat(file.text, name);
     if (/\.properties$/i.test(name))
       found.warn("Java properties syntax is not supported. Check values with quotes, backslashes or #.");
@@ -50,6 +51,11 @@ export async function readImport(bytes: Uint8Array, options: ReadOptions = {}): 
     const detected = choice === specified ? "" : `The file was read as ${readAs[choice]}. `;
     throw new Problem("bad-body", error.message, { fix: detected + supportedFormats });
   }
+}
+
+function isTruncatedExport(yaml: Buffer): boolean {
+  const end = yaml.lastIndexOf(`\n${yamlEnd}`);
+  return yaml.includes(`\n${yamlStart}`, end + 1) || (end === -1 && startsWith(yaml, yamlStart));
 }
 
 async function readKeys(
@@ -74,7 +80,7 @@ async function readKeys(
       break;
     case "yaml":
       // Unlike JSON, YAML that ends in the middle of a value is still valid.
-      if (`\n${text}`.lastIndexOf(`\n${yamlStart}`) > text.lastIndexOf(`\n${yamlEnd}`))
+      if (isTruncatedExport(text))
         throw new Problem("bad-body", "The export is truncated, so its last value may be incomplete.", {
           fix: `Export the keys again. If you shortened the file on purpose, append the line "${yamlEnd}".`,
         });

@@ -1,14 +1,19 @@
-/** Parses import files. The keys are returned in one buffer, because copying many small objects blocks the receiver. */
+/** Parses import files. The file and the keys are moved between the threads instead of being copied. */
+import { Moved } from "../../base/worker-thread";
 import type { ReadOptions } from "./formats";
 import { readImport } from "./import-file";
 import { offer } from "../../values/worker-calls";
 
 const functions = {
-  async read(file: Uint8Array, options: ReadOptions) {
-    const { keys, ...about } = await readImport(file, options);
-    const fields = keys.flatMap(({ key, value }) => [key, value]);
-    const bytes: Uint8Array = Buffer.concat(fields);
-    return { ...about, bytes, lengths: Uint32Array.from(fields, ({ length }) => length) };
+  async read(file: ArrayBuffer, options: ReadOptions) {
+    try {
+      const { keys, ...about } = await readImport(new Uint8Array(file), options);
+      const { parts } = keys.records;
+      return new Moved({ ...about, parts }, [...parts.chunks, parts.spans.buffer]);
+    } finally {
+      // Frees the file now. An idle Worker collects no garbage.
+      file.transfer(0);
+    }
   },
 };
 

@@ -10,8 +10,9 @@ import { Problem } from "../../api/http/problem";
 import { base64UrlDecode } from "../../api/http/raw-target";
 import { BadJson, readJson } from "../../api/http/strict-json";
 import { isRecord } from "../../values/field-diff";
+import type { KeyAndValue } from "../packed-keys";
 import { formatTitles } from "./formats";
-import { badLine, type FoundKeys, type ImportedKey } from "./found-keys";
+import { badLine, type FoundKeys } from "./found-keys";
 import { bytesOutsideStrings, jsonPieces } from "./json-pieces";
 
 export type ListFormat = "json-list" | "etcdctl-json" | "consul";
@@ -21,13 +22,17 @@ type Fields = Readonly<Record<string, unknown>>;
 const structureBytesMax = 256 * 1024;
 
 /** Returns the format of the entries. Unless it is `specified`, their field names identify it. */
-export function readJsonList(text: string, found: FoundKeys, specified: ListFormat | undefined): ListFormat {
+export function readJsonList(
+  text: Uint8Array,
+  found: FoundKeys,
+  specified: ListFormat | undefined,
+): ListFormat {
   let format = specified;
   let end: Fields | undefined;
   let hasLines = false;
   let hasValues = false;
   let isEncoded = specified === undefined;
-  for (const { kind, bytes, line } of jsonPieces(Buffer.from(text), ["keys", "kvs"])) {
+  for (const { kind, bytes, line } of jsonPieces(text, ["keys", "kvs"])) {
     if (bytes.length > structureBytesMax && bytesOutsideStrings(bytes) > structureBytesMax)
       throw badLine(line, "the entry has too many fields. Use one object per key");
     const entry = atLine(line, () => readJson(bytes));
@@ -84,7 +89,7 @@ export function readJsonList(text: string, found: FoundKeys, specified: ListForm
 
 /** Whether a field is present and not zero. Numbers may be written as strings. */
 function isSet(field: unknown): boolean {
-  return !/^"?0*"?$/.test(JSON.stringify(field ?? 0));
+  return field !== undefined && !/^"?0*"?$/.test(JSON.stringify(field ?? 0));
 }
 
 /** Whether an entry could be etcdctl's with the revisions removed: its key is printable text in base64. */
@@ -108,7 +113,7 @@ function formatOf(entry: Fields): ListFormat {
   return "flags" in entry || "Flags" in entry ? "consul" : "json-list";
 }
 
-const entryReaders: Readonly<Record<ListFormat, (entry: Fields) => ImportedKey>> = {
+const entryReaders: Readonly<Record<ListFormat, (entry: Fields) => KeyAndValue>> = {
   "json-list"(entry) {
     if (!["key", "key64", "value", "value64"].some((name) => name in entry))
       throw new Problem(

@@ -4,12 +4,11 @@ import { JsonTokens } from "../../base/text/json-tokens";
 import { nestingMax } from "../../values/nesting";
 import { badLine, commonWarnings, type FoundKeys, joinedKey, unexpectedList, utf8Of } from "./found-keys";
 
-export function readJsonMap(text: string, found: FoundKeys, indexLists: boolean): void {
-  const bytes = Buffer.from(text);
-  checkDepth(new JsonTokens(bytes));
+export function readJsonMap(text: Uint8Array, found: FoundKeys, indexLists: boolean): void {
+  checkDepth(new JsonTokens(text));
   const fault = jsonFault(text);
   if (fault !== undefined) throw badLine(fault.line, fault.cause);
-  const tokens = new JsonTokens(bytes);
+  const tokens = new JsonTokens(text);
   const string = (): Uint8Array => utf8Of(JSON.parse(tokens.text()) as string, tokens.line);
 
   function readMembers(parent: Uint8Array | undefined): void {

@@ -8,7 +8,7 @@ import { yamlEntry } from "./yaml-entry";
 import { readYaml } from "./yaml-file";
 
 const read = async (file: string | Uint8Array): Promise<string[][]> =>
-  (await readImport(Buffer.from(file))).keys.map(({ key, value }) =>
+  Array.from((await readImport(Buffer.from(file))).keys, ({ key, value }) =>
     [key, value].map((bytes) => Buffer.from(bytes).toString()),
   );
 
@@ -39,8 +39,14 @@ test("any key and value round-trip byte for byte", async () => {
       ),
       (pairs) => {
         const found = new FoundKeys();
-        readYaml(`${pairs.map(([key, value]) => yamlEntry(key, value)).join("")}# end\n`, found, false);
-        expect(found.keys.map(({ key, value }) => [Buffer.from(key), Buffer.from(value)])).toEqual(pairs);
+        readYaml(
+          Buffer.from(`${pairs.map(([key, value]) => yamlEntry(key, value)).join("")}# end\n`),
+          found,
+          false,
+        );
+        expect(Array.from(found.keys, ({ key, value }) => [Buffer.from(key), Buffer.from(value)])).toEqual(
+          pairs,
+        );
         expect(found.warnings).toEqual([]);
       },
     ),

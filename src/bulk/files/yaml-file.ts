@@ -36,20 +36,21 @@ interface Section {
 }
 
 /** Cuts a file before each line that begins a top-level entry, so that entries can be parsed one at a time. */
-function* sectionsOf(text: string): Generator<Section> {
-  let [start, end, startLine] = [0, 0, 1];
+function* sectionsOf(text: Buffer): Generator<Section> {
+  let [sectionStart, startLine] = [0, 1];
   let isFlow = false;
-  for (const [content, line] of linesOf(text)) {
+  for (const { line, start, end } of linesOf(text)) {
     if (line - startLine > entryLinesMax)
       throw badLine(startLine, `the entry has more than ${countOf(entryLinesMax)} lines`);
-    if (!isFlow && end > start && !/^(?:[ \t#}\]]|[:-](?:\s|$)|$)/.test(content)) {
-      yield { text: text.slice(start, end), line: startLine };
-      [start, startLine] = [end, line];
+    // Only the first two characters matter, and each has at most four bytes.
+    const content = text.toString("utf8", start, Math.min(end, start + 8));
+    if (!isFlow && start > sectionStart && !/^(?:[ \t#}\]]|[:-](?:\s|$)|$)/.test(content)) {
+      yield { text: text.toString("utf8", sectionStart, start), line: startLine };
+      [sectionStart, startLine] = [start, line];
     }
     isFlow ||= content.startsWith("{");
-    end += content.length + 1;
   }
-  yield { text: text.slice(start), line: startLine };
+  yield { text: text.toString("utf8", sectionStart), line: startLine };
 }
 
 interface Member {
@@ -58,7 +59,7 @@ interface Member {
   readonly line: number;
 }
 
-export function readYaml(text: string, found: FoundKeys, indexLists: boolean): void {
+export function readYaml(text: Buffer, found: FoundKeys, indexLists: boolean): void {
   const reader = new YamlReader(found, indexLists);
   for (const section of sectionsOf(text)) if (!section.text.startsWith("%YAML ")) reader.read(section);
 }

@@ -1,20 +1,25 @@
 /** Keeps the planned writes of an import, copy, rename or undo until the user confirms them. */
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../api/http/problem";
+import { bytesOf, written } from "../../../base/text/format";
+import { remember } from "../../../service/auth/remember";
 import type { ConsoleServices } from "../../page";
-import type { Write } from "../../../service/kv/batches";
-import { planBytesMax, type WritePlan } from "../../../bulk/write-plan";
+import type { WriteList } from "../../../service/kv/batches";
+import type { WritePlan } from "../../../bulk/write-plan";
 import type { Command } from "../../components/values";
 import type { Html } from "../../html";
 
 const storedPlansMax = 256;
 const keptMs = 15 * 60_000;
-/** The approximate memory that a planned write needs in addition to its key and value. */
-const writeOverheadBytes = 256;
+/** The memory limit for all stored plans together. */
+const storedPlanBytesMax = Math.min(256 * 1024 ** 2, Math.floor(process.constrainedMemory() / 8));
+/** How many IDs of evicted plans are remembered, so that their users can be told what happened. */
+const evictedIdsMax = 4_096;
+const useCommand = "Select fewer keys, or use the keelson command or the REST API, which store no previews.";
 
 /** The writes to perform, and how to report their result. */
 export interface Work {
-  readonly writes: readonly Write[];
+  readonly writes: WriteList;
   /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
   /**
@@ -42,9 +47,9 @@ export interface About extends Omit<Work, "writes"> {
 
 type StoredPlan = WritePlan & About;
 
-function heldBytesOf({ bytes, writes, first }: WritePlan): number {
+function heldBytesOf({ writes, first }: WritePlan): number {
   const listedBytes = first.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-  return bytes + listedBytes + writes.length * writeOverheadBytes;
+  return writes.bytes + listedBytes;
 }
 
 interface Kept {
@@ -59,16 +64,34 @@ interface Kept {
  */
 export class Plans {
   readonly #kept = new Map<string, Kept>();
+  readonly #evicted = new Map<string, true>();
 
-  constructor(private readonly ownPrefix: string) {}
+  constructor(
+    private readonly ownPrefix: string,
+    private readonly bytesMax = storedPlanBytesMax,
+  ) {}
 
+  /** Returns the plan's ID. Throws a Problem if the plan does not fit, so that no preview is shown that cannot be applied. */
   keep(plan: StoredPlan, nowMs: number, user: string): string {
+    if (heldBytesOf(plan) > this.bytesMax) {
+      const [needed, limit] = [heldBytesOf(plan), this.bytesMax].map((bytes) => written(bytesOf(bytes)));
+      throw new Problem(
+        "too-large",
+        `The preview needs ${needed} of memory, but this member's limit for previews is ${limit}.`,
+        { fix: useCommand },
+      );
+    }
     const id = `${this.ownPrefix}-${randomBytes(18).toString("base64url")}`;
     this.#kept.set(id, { plan, untilMs: nowMs + keptMs, user });
     for (const [other, { untilMs }] of this.#kept) if (untilMs < nowMs) this.#kept.delete(other);
     this.#evictAbove(storedPlansMax, () => 1);
-    this.#evictAbove(2 * planBytesMax, heldBytesOf);
-    return id;
+    this.#evictAbove(this.bytesMax, heldBytesOf);
+    if (this.#kept.has(id)) return id;
+    throw new Problem(
+      "unprocessable",
+      "The previews of other users occupy the memory that this preview needs.",
+      { fix: `${useCommand} Unconfirmed previews expire after 15 minutes.` },
+    );
   }
 
   /** Drops the oldest plans of the user with the most, so that one user cannot push out the plans of others. */
@@ -78,7 +101,9 @@ export class Plans {
     while (sum([...this.#kept]) > totalMax) {
       const byUser = [...Map.groupBy(this.#kept, ([, { user }]) => user).values()];
       const [largest] = byUser.sort((a, b) => sum(b) - sum(a));
-      this.#kept.delete(largest![0]![0]);
+      const [id] = largest![0]!;
+      this.#kept.delete(id);
+      remember(this.#evicted, evictedIdsMax, id, true);
     }
   }
 
@@ -87,12 +112,19 @@ export class Plans {
    * when it does not exist any more.
    */
   take(id: string | undefined, nowMs: number): StoredPlan {
+    if (id !== undefined && this.#evicted.has(id)) {
+      throw new Problem(
+        "not-found",
+        "This preview was discarded to free memory for newer previews. Nothing was written.",
+        { fix: "Create a new preview." },
+      );
+    }
     const kept = id === undefined ? undefined : this.#kept.get(id);
     if (id === undefined || kept === undefined || kept.untilMs < nowMs) {
       throw new Problem("not-found", "This preview has expired or was already applied.", {
         fix:
-          "Create a new preview. A preview can be applied only once. It expires after 15 minutes, or when " +
-          "the member that created it restarts.",
+          "Create a new preview. A preview can be applied only once. It expires after 15 minutes, when " +
+          "the member that created it restarts, or when newer previews need its memory.",
       });
     }
     this.#kept.delete(id);

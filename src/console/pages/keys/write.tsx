@@ -20,7 +20,7 @@ import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { fitsOneTransaction, sizeOfAll } from "../../../bulk/rewrites";
 import { startWriteJob } from "../../../bulk/write-job";
-import { singleWrites, txnOf, type Write } from "../../../service/kv/batches";
+import { singleWrites, txnOf, type Write, type WriteList } from "../../../service/kv/batches";
 import { ctl, curlJson, curlTxn, keelson } from "./commands";
 import { type About, plansOf, type Work } from "./plan";
 import { planWarnings, type WritePlan } from "../../../bulk/write-plan";
@@ -30,9 +30,9 @@ import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confir
 const commandWritesMax = 50;
 const commandBytesMax = 16 * 1024;
 
-function fitsCommand(writes: readonly Write[]): boolean {
+function fitsCommand(writes: WriteList): boolean {
   if (writes.length > commandWritesMax || sizeOfAll(writes) > commandBytesMax) return false;
-  return !writes.some(
+  return ![...writes].some(
     ({ key, value, source }) =>
       value !== undefined && [key, source?.key ?? key].some((one) => kubernetesPart(one) === "secret"),
   );
@@ -53,7 +53,7 @@ function operationJson({ key, value, lease }: Write): { readonly put?: object; r
  * Returns shell commands that make these writes. The commands do not check the keys' mod revisions, because these will
  * have changed by the time the script runs.
  */
-export function scriptOf(request: PageRequest, writes: readonly Write[]): string {
+export function scriptOf(request: PageRequest, writes: WriteList): string {
   if (!fitsCommand(writes))
     return `# Omitted: the changes to ${plural(writes.length, "key")} are too large or contain Kubernetes Secrets`;
   const lineOf = (write: Write): string => {
@@ -77,7 +77,7 @@ export function wayBackScript(request: PageRequest, write: Write): string {
     : keelson(request, `rollback put${write.lease ? ` --lease=${hex16(write.lease)}` : ""}`, key, value).text;
 }
 
-function guardedJson(writes: readonly Write[]): object {
+function guardedJson(writes: WriteList): object {
   const all = singleWrites(writes);
   return {
     compare: all.map(({ key, base }) => ({
@@ -108,7 +108,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
         {[...(about.warnings ?? []), ...planWarnings(plan)].map((warning) => (
           <NoticeBox tone="warn" title={warning} />
         ))}
-        <RegistryWarning keys={singleWrites(writes.slice(0, 100)).map(({ key }) => key)} />
+        <RegistryWarning keys={singleWrites(Iterator.from(writes).take(100)).map(({ key }) => key)} />
         <Facts class="key-facts">
           {about.facts}
           <Fact label="To create">{countOf(created)}</Fact>
