@@ -152,10 +152,10 @@ slowTest("no YAML error quotes a value", () => {
 });
 
 test("the output of etcdctl get --hex is decoded, unless the plain format is specified", async () => {
-  const content = Buffer.from("\\x61\r\n\\x0a\\xff\r\n\\x62\r\n \r\n");
-  const { keys } = await readImport(content);
+  const content = () => Buffer.from("\\x61\r\n\\x0a\\xff\r\n\\x62\r\n \r\n");
+  const { keys } = await readImport(content());
   expect(Array.from(keys, ({ key, value }) => `${key.toHex()}=${value.toHex()}`)).toEqual(["61=0aff", "62="]);
-  expect((await readImport(content, { format: "etcdctl" })).warnings[0]).toContain("--hex");
-  await expect(readImport(content.subarray(0, 13))).rejects.toThrow("Line 2: incomplete");
-  await expect(readImport(content.subarray(0, 22))).rejects.toThrow("Line 3: the last key has no value");
+  expect((await readImport(content(), { format: "etcdctl" })).warnings[0]).toContain("--hex");
+  await expect(readImport(content().subarray(0, 13))).rejects.toThrow("Line 2: incomplete");
+  await expect(readImport(content().subarray(0, 22))).rejects.toThrow("Line 3: the last key has no value");
 });

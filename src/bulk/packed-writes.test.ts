@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import * as fc from "fast-check";
 import { PackedWrites } from "./packed-writes";
 
-test("writes come back as they were added, and `bytes` covers them", () => {
+test("writes come back as they were added, and `bytes` covers them", async () => {
   const key = fc.uint8Array({ minLength: 1 });
   const number = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
   const long = fc.nat(40_000).map((length) => new Uint8Array(length).fill(length));
@@ -16,7 +16,7 @@ test("writes come back as they were added, and `bytes` covers them", () => {
     },
     { requiredKeys: ["key", "value", "base"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(write, { maxLength: 60, size: "max" }), (writes) => {
       const packed = new PackedWrites();
       for (const one of writes) packed.push(one);
