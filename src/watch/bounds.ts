@@ -19,6 +19,21 @@ export const scanWatchersMax = 512;
  * milliseconds.
  */
 export const scanComparisonsMax = 200_000;
+/**
+ * A search of the key index that may not pay off can take this share of the time of the scans that it could replace
+ * (`history-reader.ts`). Times are measured in scanned rows.
+ */
+export const searchShare = 1 / 8;
+/** A group's first search may always take this long. */
+export const firstSearchRowsMin = 128;
+/** No search starts that is estimated to take longer, about 30 steps, because its watcher keeps its turn meanwhile. */
+export const searchRowsMax = 32_000;
+/** A row that a search reads costs this many scanned rows more than the same row in a scan. */
+export const searchedRowExtraCost = 2;
+/** Limit on the bytes of windows that are kept for other watchers. They are counted as for `tailBytesMax`. */
+export const cachedWindowsBytesMax = 8 * 1024 ** 2;
+/** Each cached window counts as this many more bytes, which limits their number. */
+export const windowOverheadBytes = 4 * 1024;
 /** If more than this many events are pending, the hub flushes them early. */
 export const pendingEventsMax = 1_000;
 /** If the pending events total more than this many bytes, the hub flushes them early. */

@@ -4,6 +4,7 @@
  */
 import { assert } from "../base/assert";
 import type { Revision } from "../base/ids";
+import type { ScanWindow } from "./collect";
 import type { Watcher, WatchStream } from "./stream";
 
 export class CatchUpQueue {
@@ -92,15 +93,18 @@ export class CatchUpQueue {
 
   /**
    * Returns `lead` and other watchers that can be served from the history just read for `lead`. A watcher qualifies if
-   * its next revision is in [lead.next, windowNext). The search is bounded, so it may miss some.
+   * the window has its changes, and its next revision is in [lead.next, window.next). The search is bounded, so it may
+   * miss some.
    */
-  gather(lead: Watcher, windowNext: Revision, watchersMax: number): Watcher[] {
+  gather(lead: Watcher, { next, onlyFor }: ScanWindow, watchersMax: number): Watcher[] {
     const fed = [lead];
+    const fedMax = Math.min(watchersMax, onlyFor?.members ?? Infinity);
     let checksLeft = watchersMax * 4;
     for (const stream of this.#runnable) {
       for (const watcher of stream.unsynced) {
-        if (fed.length >= watchersMax || checksLeft-- <= 0) return fed;
-        if (watcher !== lead && watcher.next >= lead.next && watcher.next < windowNext) fed.push(watcher);
+        if (fed.length >= fedMax || checksLeft-- <= 0) return fed;
+        if (watcher === lead || (onlyFor !== undefined && watcher.group !== onlyFor)) continue;
+        if (watcher.next >= lead.next && watcher.next < next) fed.push(watcher);
       }
     }
     return fed;

@@ -5,7 +5,6 @@
 import type { Revision } from "../base/ids";
 import { EncodedMessage } from "../proto/encoded-message";
 import { isDamage } from "../state/database/damage";
-import type { PartlyRead } from "../state/mvcc/history";
 import {
   scanBytesMax,
   scanComparisonsMax,
@@ -26,7 +25,7 @@ import type { Group, StreamHub, Watcher, WatchStream } from "./stream";
 import { responsePrefix } from "./wire";
 
 interface CatchUpParts {
-  readonly revisions: Pick<Revisions, "current" | "compacted" | "isLost" | "scan" | "trimTail">;
+  readonly revisions: Pick<Revisions, "current" | "compacted" | "isLost" | "read" | "trimMemory">;
   readonly queue: Pick<CatchUpQueue, "nextLead" | "gather" | "markSynced">;
   readonly registry: Pick<WatcherRegistry, "remove">;
   readonly responder: Responder;
@@ -36,9 +35,11 @@ interface CatchUpParts {
   readonly revisionBytesMax: number;
 }
 
-/** Work for one watcher that takes several steps: first reading a large revision, then collecting its events. */
+type Read = ReturnType<Revisions["read"]>;
+
+/** Work for one watcher that takes several steps: reading history, or collecting the events of a large revision. */
 type Unfinished = { readonly lead: Watcher; readonly compactedRevision: Revision } & (
-  { readonly read: PartlyRead } | { readonly window: ScanWindow; readonly collected: PartlyCollected }
+  { readonly read: Read } | { readonly window: ScanWindow; readonly collected: PartlyCollected }
 );
 
 /**
@@ -81,7 +82,7 @@ export class CatchUp {
     return this.#sentBytes;
   }
 
-  /** Drops the work on a large revision, which is invalid once the history has been replaced. */
+  /** Drops the unfinished work, which is invalid once the history has been replaced. */
   abandonUnfinished(): void {
     this.#unfinished = undefined;
   }
@@ -92,7 +93,7 @@ export class CatchUp {
     this.#unfinished = undefined;
     if (unfinished === undefined || !mayResume(unfinished, this.#revisions.compacted)) {
       const lead = this.#queue.nextLead(streams, this.#cancelIfLost);
-      if (lead !== undefined) this.#readAndServe(lead, budget, undefined);
+      if (lead !== undefined) this.#readAndServe(lead, budget, this.#startRead(lead, budget));
     } else if ("read" in unfinished) {
       this.#readAndServe(unfinished.lead, budget, unfinished.read);
     } else {
@@ -100,18 +101,22 @@ export class CatchUp {
     }
   }
 
-  #readAndServe(lead: Watcher, budget: Partial<WorkBudget>, resumed: PartlyRead | undefined): void {
-    const bytesDefault = lead.group.interest.previous ? scanWithPreviousBytesMax : scanBytesMax;
+  #startRead({ group, next }: Watcher, budget: Partial<WorkBudget>): Read {
+    const bytesDefault = group.interest.previous ? scanWithPreviousBytesMax : scanBytesMax;
     const { revisionsMax = scanRevisionsMax, bytesMax = bytesDefault } = budget;
-    let read: ScanWindow | PartlyRead | undefined;
+    return this.#revisions.read(group, next, { revisionsMax, bytesMax });
+  }
+
+  #readAndServe(lead: Watcher, budget: Partial<WorkBudget>, read: Read): void {
+    let step: ReturnType<Read["next"]>;
     try {
-      read = this.#revisions.scan(lead.next, revisionsMax, bytesMax, resumed);
+      step = read.next();
     } catch (error) {
       return this.#cancelIfDamage(lead, error);
     }
-    if (read === undefined) this.#cancelCompacted(lead);
-    else if ("entries" in read) this.#serve(lead, read, budget, undefined);
-    else this.#unfinished = { lead, compactedRevision: this.#revisions.compacted, read };
+    if (!step.done) this.#unfinished = { lead, compactedRevision: this.#revisions.compacted, read };
+    else if (step.value === undefined) this.#cancelCompacted(lead);
+    else this.#serve(lead, step.value, budget, undefined);
   }
 
   /** Serves watchers from `window` until the budget is spent, or until one of them needs a further step. */
@@ -122,7 +127,7 @@ export class CatchUp {
     resumed: PartlyCollected | undefined,
   ): void {
     const compactedRevision = this.#revisions.compacted;
-    const fed = this.#queue.gather(lead, window.next, watchersMaxFor(window, budget));
+    const fed = this.#queue.gather(lead, window, watchersMaxFor(window, budget));
     const shared = new Map<Group, SharedBatch>();
     const untilBytes = this.#sentBytes + (budget.sentBytesMax ?? Infinity);
     for (const watcher of fed) {
@@ -135,7 +140,7 @@ export class CatchUp {
       else this.#unfinished = { lead: watcher, compactedRevision, window, collected };
       break;
     }
-    this.#revisions.trimTail();
+    this.#revisions.trimMemory();
   }
 
   /** Sends a watcher its events in `window`. If a revision needs further steps, returns the progress in it. */

@@ -3,13 +3,15 @@ import type { Revision } from "../base/ids";
 import { liveLoadedBytesMax, scanBytesMax, stepChangesMax } from "./bounds";
 import type { RevisionEvents } from "./revision-events";
 import { type Interest, wantsKey, wantsType } from "./interest";
-import type { PendingEvent } from "./stream";
+import type { Group, PendingEvent } from "./stream";
 
 /** The result of one read of history. It covers the revisions in [from, next). */
 export interface ScanWindow {
   readonly from: Revision;
   readonly entries: readonly RevisionEvents[];
   readonly next: Revision;
+  /** Set if `entries` has only the changes that this group watches. */
+  readonly onlyFor?: Group;
 }
 
 export interface Collected {

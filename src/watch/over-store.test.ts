@@ -56,6 +56,10 @@ function live(seed: number, steps: number) {
   const database = openStateDatabase(":memory:");
   const state = StateMachine.open(database, { sliceKeys: 3 });
   const truth = new Applied(state);
+  using searches = spyOn(state.history, "search");
+  using scans = spyOn(state.history, "changes");
+  // Among so few keys, the hub would hardly ever scan.
+  using _cost = spyOn(state.history, "searchCostRows").mockImplementation(() => pick([0, Infinity]));
   // A new hub has no recent revisions in memory, so every watcher that is behind reads history.
   let hub = new WatchHub({ history: state.history, header: testHeader, fragmentBytes: 300 });
   let index = 0;
@@ -160,12 +164,12 @@ function live(seed: number, steps: number) {
   while (clients.length > 0) drop(clients[0]!);
   state.close();
   database.close();
-  return totals;
+  return { ...totals, searches: searches.mock.calls.length, scans: scans.mock.calls.length };
 }
 
 test("W8 W12 W13 W16 W18 W26 random runs over the real store satisfy P7 to P14", () => {
   const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? byLevel({ quick: 5, ci: 80 }));
-  const sum = { events: 0, compacted: 0, resumed: 0 };
+  const sum = { events: 0, compacted: 0, resumed: 0, searches: 0, scans: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     try {
       const totals = live(seed, 400);
@@ -177,6 +181,7 @@ test("W8 W12 W13 W16 W18 W26 random runs over the real store satisfy P7 to P14",
   expect(sum.events).toBeGreaterThan(seeds * 50);
   expect(sum.compacted).toBeGreaterThan(seeds / 10);
   expect(sum.resumed).toBeGreaterThan(seeds);
+  expect(Math.min(sum.searches, sum.scans)).toBeGreaterThan(seeds);
 });
 
 slowTest(
@@ -238,6 +243,7 @@ test("a damaged row cancels the watchers that need it, and no others", () => {
     throw new DamagedStateError("a row has a wrong checksum");
   };
   using _pages = spyOn(state.store.rows, "pageLazily").mockImplementation(damaged);
+  using _found = spyOn(state.store.rows, "readSome").mockImplementation(damaged);
   using _rows = spyOn(state.store.rows, "readLazily").mockImplementation(damaged);
   const hub = new WatchHub({ history: state.history, header: testHeader });
   const readers = [{ start: 2 }, { prevKv: true }, {}].map((options) => {

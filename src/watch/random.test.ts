@@ -86,6 +86,8 @@ function live(seed: number, steps: number) {
       if (changes !== undefined) hub.publish(changes);
       if (below(3) === 0) hub.flush();
     } else if (action < 50) {
+      store.searchPauses = step % 3;
+      store.searchCost = pick([0, 0, 0, Infinity]);
       hub.work({
         revisionsMax: 1 + below(20),
         bytesMax: 1 + below(2_000),
@@ -145,12 +147,21 @@ function live(seed: number, steps: number) {
     stream.close();
   }
   expect(hub.stats).toMatchObject({ streams: 0, watchers: 0, catchingUp: 0, paused: 0, eventsPending: 0 });
-  return totals;
+  return { ...totals, searches: store.searches, scans: store.scans - store.searches };
 }
 
 test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random runs satisfy P7 to P13", () => {
   const seeds = Number(process.env["KEELSON_WATCH_SEEDS"] ?? byLevel({ quick: 20, ci: 400 }));
-  const sum = { created: 0, canceled: 0, compacted: 0, progresses: 0, events: 0, resets: 0, queuedMax: 0 };
+  const sum = {
+    created: 0,
+    canceled: 0,
+    compacted: 0,
+    progresses: 0,
+    events: 0,
+    resets: 0,
+    searches: 0,
+    scans: 0,
+  };
   for (let seed = 1; seed <= seeds; seed++) {
     try {
       const totals = live(seed, 500);
@@ -165,4 +176,5 @@ test("W12 W13 W14 W15 W16 W17 W19 W20 W22 W25 W26 W28 random runs satisfy P7 to 
   expect(sum.compacted).toBeGreaterThan(seeds / 4);
   expect(sum.progresses).toBeGreaterThan(seeds);
   expect(sum.resets).toBeGreaterThan(seeds / 2);
+  expect(Math.min(sum.searches, sum.scans)).toBeGreaterThan(seeds);
 });

@@ -1,23 +1,28 @@
 /** The revisions that watchers can be sent: recent ones from memory, and older ones from the stored history. */
-import { assert } from "../base/assert";
 import { isRefusal } from "../base/errors";
 import type { Revision } from "../base/ids";
 import type { RevisionChanges } from "../state/mvcc/changes";
-import type { History, PartlyRead } from "../state/mvcc/history";
+import type { History } from "../state/mvcc/history";
 import { joinedBytesMax } from "./bounds";
 import type { ScanWindow } from "./collect";
+import { HistoryReader, type ReadLimits } from "./history-reader";
 import { RevisionEvents } from "./revision-events";
+import type { Group } from "./stream";
 import { Tail } from "./tail";
+import { WindowCache } from "./window-cache";
 
 export class Revisions {
   readonly #tail: Tail;
+  readonly #windows = new WindowCache();
   #history: History;
+  #reader: HistoryReader;
   #current: Revision;
   /** The last revision that was too large for one step. `#tail` may not hold it, and reading it again takes long. */
   #large: RevisionEvents | undefined;
 
   constructor(history: History) {
     this.#history = history;
+    this.#reader = new HistoryReader(history);
     this.#current = history.revision;
     this.#tail = new Tail(this.#current + 1);
   }
@@ -36,7 +41,7 @@ export class Revisions {
   }
 
   get holdsMemory(): boolean {
-    return this.#tail.size > 0 || this.#large !== undefined;
+    return this.#tail.size > 0 || this.#large !== undefined || !this.#windows.isEmpty;
   }
 
   moveTo(revision: Revision): void {
@@ -45,6 +50,7 @@ export class Revisions {
 
   replaceHistory(history: History): void {
     this.#history = history;
+    this.#reader = new HistoryReader(history);
     this.#current = history.revision;
     this.freeMemory();
   }
@@ -61,9 +67,10 @@ export class Revisions {
     this.#large = entry;
   }
 
-  /** Brings the tail back within its limits, after previous values were loaded for its revisions. */
-  trimTail(): void {
+  /** Brings the revisions in memory back within their limits, after previous values were loaded for them. */
+  trimMemory(): void {
     this.#tail.trim();
+    this.#windows.trim();
   }
 
   /** Empties the tail, which then starts after the current revision. */
@@ -74,6 +81,7 @@ export class Revisions {
   freeMemory(): void {
     this.restartTail();
     this.#large = undefined;
+    this.#windows.clear();
   }
 
   /** True if the revision was compacted and is not in memory either. */
@@ -82,33 +90,29 @@ export class Revisions {
   }
 
   /**
-   * Reads the changes from revision `from` on, up to the limits. Returns undefined if that revision was compacted. If
-   * it is too large for one step, the result must be passed as `resumed` to the next step.
+   * Returns a window that contains revision `from`, with at least the changes that `group` watches. Returns undefined
+   * if that revision was compacted. Yields between steps.
    */
-  scan(
-    from: Revision,
-    revisionsMax: number,
-    bytesMax: number,
-    resumed: PartlyRead | undefined,
-  ): ScanWindow | PartlyRead | undefined {
-    if (from >= this.#tail.from) return this.#scanTail(from, revisionsMax, bytesMax);
+  *read(group: Group, from: Revision, limits: ReadLimits): Generator<void, ScanWindow | undefined> {
+    if (from >= this.#tail.from) return this.#scanTail(from, limits);
     const large = this.#large;
     if (large?.revision === from) return { from, entries: [large], next: from + 1 };
+    const cached = this.#windows.find(group, from);
+    if (cached !== undefined) return cached;
     try {
-      const to = large !== undefined && large.revision > from ? large.revision - 1 : this.#current;
-      const read = this.#history.changes(from, to, revisionsMax, bytesMax, resumed);
-      if (read.partial !== undefined) return read.partial;
-      assert(read.next > from, `reading the history made no progress at revision ${from}`);
-      const entries = read.revisions.map((source) => this.eventsOf(source));
-      this.#large = entries.find(({ bytes }) => bytes > joinedBytesMax) ?? large;
-      return { from, entries, next: Math.min(read.next, this.#current + 1) };
+      const scanTo = large !== undefined && large.revision > from ? large.revision - 1 : this.#current;
+      const window = yield* this.#reader.read(group, from, this.#current, scanTo, limits);
+      if (window.onlyFor === undefined)
+        this.#large = window.entries.find(({ bytes }) => bytes > joinedBytesMax) ?? this.#large;
+      if (group.members > 1) this.#windows.add(group, window);
+      return window;
     } catch (error) {
       if (isRefusal(error, "compacted")) return undefined;
       throw error;
     }
   }
 
-  #scanTail(from: Revision, revisionsMax: number, bytesMax: number): ScanWindow {
+  #scanTail(from: Revision, { revisionsMax, bytesMax }: ReadLimits): ScanWindow {
     const entries = this.#tail.read(from, revisionsMax, bytesMax);
     const last = entries[entries.length - 1];
     // If the read reached the newest entry of `#tail`, it covers everything up to `#current`. `#current` can be

@@ -159,6 +159,7 @@ const quick = [
   "follower-read-without-quorum",
   "applied-index-apart-from-rows",
   "watch-resumes-late",
+  "history-search-misses-an-event",
   "hash-awaited-late",
   "log-time-jumps",
   "backup-folder-without-timeout",

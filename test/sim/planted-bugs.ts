@@ -278,6 +278,19 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
   },
   {
+    name: "history-search-misses-an-event",
+    what: "a search of the key index omits the changes at the revision where a watcher resumes",
+    seed: 1,
+    needs: (options) => options.workload.watchStreams > 0,
+    patches: [
+      {
+        file: "src/state/mvcc/version-search.ts",
+        find: "entry.retainedUpTo(from - 1)",
+        replace: "entry.retainedUpTo(from)",
+      },
+    ],
+  },
+  {
     name: "deferred-fan-out-skips-an-event",
     what: "a watcher whose events the scheduler defers continues one revision too late",
     seed: 17,

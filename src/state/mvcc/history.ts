@@ -1,4 +1,4 @@
-/** Reads old revisions for watchers, by scanning the `revisions` table in write order. */
+/** Reads old revisions for watchers, by scanning the `revisions` table or by searching the key index. */
 import { refuse } from "../../base/errors";
 import type { Revision } from "../../base/ids";
 import type { Change, RevisionChanges } from "./changes";
@@ -6,9 +6,10 @@ import { isPacked, type LazyRecord, type PackedRecord, unpack } from "./packed-r
 import { parseRecord, RecordFields } from "./record";
 import type { RevisionRow } from "./revision-rows";
 import type { MvccStore } from "./store";
+import { type ChangeQuery, searchCostRows, VersionSearch } from "./version-search";
 
 /** The first changes of a large revision, up to the row with the sequence number `row`. */
-export interface PartlyRead {
+interface PartlyRead {
   readonly changes: Change[];
   readonly row: number;
 }
@@ -17,6 +18,15 @@ interface HistoryRead {
   readonly revisions: readonly RevisionChanges[];
   readonly next: Revision;
   readonly partial?: PartlyRead;
+}
+
+export interface SearchResult {
+  /** Only the matching changes of each revision. Their `sub` counts only these. */
+  readonly revisions: readonly RevisionChanges[];
+  /** The revision at which to continue. It equals `from` if that revision has too many matching changes. */
+  readonly next: Revision;
+  /** An estimate of the time that the search saved over {@link History.changes}, in scanned rows. May be negative. */
+  readonly savedRows: number;
 }
 
 /** How watchers read old revisions. */
@@ -38,6 +48,13 @@ export interface History {
     resumed?: PartlyRead,
   ): HistoryRead;
   /**
+   * Like {@link changes}, but reads only the rows that match `query`, whose revisions must all be applied. Yields between
+   * steps. The store may be written and compacted in between.
+   */
+  search(query: ChangeQuery): Generator<void, SearchResult>;
+  /** Estimates the time that {@link search} needs to find its rows, in rows that a scan reads in that time. */
+  searchCostRows(query: ChangeQuery): number;
+  /**
    * The encoded KeyValue of `key` at `revision - 1`. Undefined if the key did not exist then, or if that revision is
    * compacted.
    */
@@ -49,6 +66,8 @@ const pageBytesMin = 32 * 1024;
 /** One call reads no further page once it has this many rows or bytes. */
 const stepRowsMax = 4_096;
 const stepBytesMax = 4 * 1024 ** 2;
+/** A search reads this many rows in one step. Each of them may be on a different page of the database. */
+const searchStepRows = 256;
 /** Maximum size of `#bookmarks`, which remembers where watchers have stopped reading. */
 const bookmarksMax = 64;
 
@@ -81,7 +100,7 @@ export class MvccHistory implements History {
     bytesMax: number,
     resumed?: PartlyRead,
   ): HistoryRead {
-    if (from < this.sweptRevision()) throw refuse("compacted");
+    this.#refuseIfSwept(from);
     const last = Math.min(to, this.store.revision);
     const revisions: RevisionChanges[] = [];
     if (from > last) return { revisions, next: from };
@@ -116,6 +135,40 @@ export class MvccHistory implements History {
     if (changes.length > 0) revisions.push({ revision: changes[0]!.revision, changes });
     if (row !== undefined && last === this.store.revision) this.#mark(last + 1, row);
     return { revisions, next: last + 1 };
+  }
+
+  *search(query: ChangeQuery): Generator<void, SearchResult> {
+    this.#refuseIfSwept(query.from);
+    const search = new VersionSearch(query);
+    while (!search.step(this.store.index)) yield* this.#pause(query.from);
+    const revisions: { revision: Revision; changes: Change[] }[] = [];
+    for (let first = 0; first < search.found.length; first += searchStepRows) {
+      if (first > 0) yield* this.#pause(query.from);
+      const versions = search.found.slice(first, first + searchStepRows);
+      const sequences = versions.map(({ sequence }) => sequence);
+      const records = this.store.rows.readSome(sequences, Infinity);
+      for (let at = 0; at < versions.length; at++) {
+        const { main, sequence } = versions[at]!;
+        if (revisions.at(-1)?.revision !== main) revisions.push({ revision: main, changes: [] });
+        const { changes } = revisions.at(-1)!;
+        changes.push(toChange({ sequence, main, sub: changes.length, record: records[at]! }));
+      }
+    }
+    return { revisions, next: search.next, savedRows: search.savedRows };
+  }
+
+  searchCostRows(query: ChangeQuery): number {
+    return searchCostRows(this.store.index, query);
+  }
+
+  /** Ends a step of a read that starts at revision `from`. */
+  *#pause(from: Revision): Generator<void, void> {
+    yield;
+    this.#refuseIfSwept(from);
+  }
+
+  #refuseIfSwept(from: Revision): void {
+    if (from < this.sweptRevision()) throw refuse("compacted");
   }
 
   before(key: string, revision: Revision): LazyRecord | undefined {

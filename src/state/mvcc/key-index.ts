@@ -222,6 +222,49 @@ export class KeyIndex {
   }
 
   /**
+   * Visits only the keys in [low, high) that were written or deleted after the revision `since`. Stops when `visit`
+   * returns false, or after passing about `keysMax` keys. Returns the key at which to continue, if any.
+   */
+  visitChanged(
+    low: string,
+    high: string,
+    since: Revision,
+    keysMax: number,
+    visit: (entry: KeyEntry) => boolean,
+  ): string | undefined {
+    const first = this.#leafOf(low);
+    const last = this.#lastLeafOf(low, high);
+    for (let at = first, passed = 0; at <= last; at++) {
+      const leaf = this.#leaves[at]!;
+      if (leaf.newest <= since) continue;
+      if (passed >= keysMax) return this.#firsts[at];
+      const start = at === first ? leaf.lowerBound(low) : 0;
+      const end = at === last ? endOf(leaf, high) : leaf.size;
+      passed += end - start;
+      for (let position = start; (position = leaf.firstChanged(position, end, since)) < end; position++)
+        if (!visit(leaf.entry(position))) return `${leaf.key(position)}\0`;
+    }
+    return undefined;
+  }
+
+  /** The number of keys that {@link visitChanged} passes, and visits. The latter is estimated from one key per leaf. */
+  estimateChanged(low: string, high: string, since: Revision): { passed: number; visited: number } {
+    const first = this.#leafOf(low);
+    const last = this.#lastLeafOf(low, high);
+    const keys = { passed: 0, visited: 0 };
+    for (let at = first; at <= last; at++) {
+      const leaf = this.#leaves[at]!;
+      if (leaf.newest <= since) continue;
+      const start = at === first ? leaf.lowerBound(low) : 0;
+      const end = at === last ? endOf(leaf, high) : leaf.size;
+      const middle = (start + end) >> 1;
+      keys.passed += end - start;
+      if (leaf.firstChanged(middle, Math.min(end, middle + 1), since) === middle) keys.visited += end - start;
+    }
+    return keys;
+  }
+
+  /**
    * Like {@link walk}, but skips leaves that contain only deleted keys. Deleted keys stay in the index until physical
    * compaction, so this keeps reads fast after a large delete. `visit` still gets the deleted keys of other leaves.
    */

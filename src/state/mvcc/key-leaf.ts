@@ -133,6 +133,15 @@ export class KeyLeaf {
     return true;
   }
 
+  /** The first position in [from, to) whose key was written or deleted after revision `since`; otherwise `to`. */
+  firstChanged(from: number, to: number, since: Revision): number {
+    const numbers = this.#numbers;
+    const order = this.#order;
+    let position = from;
+    while (position < to && numbers[order[position]! * numbersPerSlot + mainAt]! <= since) position++;
+    return position;
+  }
+
   /** Number of keys at the positions [from, to) that are not deleted. */
   countLive(from: number, to: number): number {
     let count = 0;

@@ -15,7 +15,8 @@ import {
   WatchResponseSchema,
 } from "../../proto/gen/etcd/rpc_pb";
 import type { Change, RevisionChanges } from "../../state/mvcc/changes";
-import type { History } from "../../state/mvcc/history";
+import type { History, SearchResult } from "../../state/mvcc/history";
+import type { ChangeQuery } from "../../state/mvcc/version-search";
 import type { EncodedMessage } from "../../proto/encoded-message";
 import type { WatchSink } from "../stream";
 
@@ -52,8 +53,13 @@ export class ModelStore implements History {
   /** All changes, including compacted ones. */
   readonly log: RevisionChanges[] = [];
   readonly #versions = new Map<string, Version[]>();
-  /** How often the hub read history. */
+  /** How often the hub read history, and how many of these reads were searches. */
   scans = 0;
+  searches = 0;
+  /** A search yields this often before it reads. */
+  searchPauses = 0;
+  /** What {@link searchCostRows} returns. */
+  searchCost = 0;
 
   /** Applies a transaction; undefined when it changed nothing. */
   write(...writes: readonly Write[]): RevisionChanges | undefined {
@@ -130,6 +136,41 @@ export class ModelStore implements History {
       revisions.push(entry);
     }
     return { revisions, next };
+  }
+
+  *search({
+    low,
+    high,
+    noPut,
+    noDelete,
+    from,
+    to,
+    rowsMax,
+    bytesMax,
+  }: ChangeQuery): Generator<void, SearchResult> {
+    for (let pauses = this.searchPauses; pauses > 0; pauses--) yield;
+    this.searches++;
+    const matches = ({ key, type }: Change) =>
+      key >= low && key < high && !(type === "put" ? noPut : noDelete);
+    const read = this.changes(from, to, Infinity, Infinity);
+    const revisions: RevisionChanges[] = [];
+    let [next, rows, bytes] = [read.next, 0, 0];
+    for (const { revision, changes: all } of read.revisions) {
+      const changes = all.filter(matches);
+      if (changes.length === 0) continue;
+      if (rows >= rowsMax || bytes >= bytesMax) {
+        next = revision;
+        break;
+      }
+      revisions.push({ revision, changes });
+      rows += changes.length;
+      for (const change of changes) bytes += change.record.length;
+    }
+    return { revisions, next, savedRows: next - from - revisions.length };
+  }
+
+  searchCostRows(): number {
+    return this.searchCost;
   }
 
   /** Returns the key's last version before `revision`, even if that version has been compacted. */
