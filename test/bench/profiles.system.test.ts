@@ -78,6 +78,12 @@ test("ctl get and the comparison with the last JIT release yield figures for bot
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
 });
 
+test("resumed watchers receive exactly their events from Keelson and from etcd", async () => {
+  const results = await bench("--rows resume-20k --phases keys-streams,nested,quiet");
+  expect(results).toHaveLength(3);
+  expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
+});
+
 test("the undelete profile restores from the history, from backups and from the log archive", async () => {
   const results = await bench("--profile undelete --only keelson");
   expect(results).toHaveLength(27);

@@ -17,6 +17,7 @@ import type { Scenario } from "./scenario";
 import { standbyCostScenario } from "./standby-cost-scenario";
 import { standbyScenario } from "./standby-scenario";
 import { undeleteScenarios } from "./undelete/scenarios";
+import { watchResumeScenarios } from "./watch-resume-scenario";
 
 export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   "control-plane": controlPlaneScenarios,
@@ -30,5 +31,6 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   encryption: encryptionScenarios,
   "noisy-neighbour": noisyNeighbourScenarios,
   undelete: undeleteScenarios,
+  "watch-resume": watchResumeScenarios,
 };
 export const scenarios = Object.values(profiles).flat();
