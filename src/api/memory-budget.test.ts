@@ -1,10 +1,15 @@
 import { afterEach, beforeEach, expect, jest, test } from "bun:test";
 import * as fc from "fast-check";
 import { unauthenticated } from "./caller";
-import { MemoryBudget } from "./memory-budget";
+import type { Problem } from "./http/problem";
+import { type ClientConnection, type Holder, MemoryBudget, type Reservation } from "./memory-budget";
 
 const mebibyte = 1024 ** 2;
-const client = (host, connection) => ({ caller: unauthenticated(), remote: `10.0.0.${host}:1`, connection });
+const client = (host: number, connection?: ClientConnection) => ({
+  caller: unauthenticated(),
+  remote: `10.0.0.${host}:1`,
+  connection,
+});
 
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
@@ -13,9 +18,15 @@ async function settle() {
   for (let i = 0; i < 5; i++) await Promise.resolve();
 }
 
-/** A request whose `memory` or `error` is set once it has been served. */
-function ask(budget, holder, mebibytes) {
-  const request = {};
+/** Its `memory` or `error` is set once it has been served. */
+interface Asked {
+  memory?: Reservation;
+  error?: Problem;
+  cancel?: () => void;
+}
+
+function ask(budget: MemoryBudget, holder: Holder, mebibytes: number) {
+  const request: Asked = {};
   budget
     .reserve(holder, mebibytes * mebibyte, (cancel) => (request.cancel = cancel))
     .then(
@@ -25,11 +36,12 @@ function ask(budget, holder, mebibytes) {
   return request;
 }
 
-const askMany = (budget, holder, mebibytes, length) =>
+const askMany = (budget: MemoryBudget, holder: Holder, mebibytes: number, length: number) =>
   Array.from({ length }, () => ask(budget, holder, mebibytes));
-const running = (requests) => requests.filter(({ memory }) => memory !== undefined).length;
+const running = (requests: (Asked | undefined)[]) =>
+  requests.filter((one) => one?.memory !== undefined).length;
 
-function connection(waitsForClient) {
+function connection(waitsForClient: boolean) {
   return {
     waitsForClient,
     transferredBytes: 0,
@@ -45,8 +57,8 @@ test("requests that do not fit wait, and start in their order", async () => {
   const requests = askMany(budget, client(1), 16, 10);
   await settle();
   expect(running(requests)).toBe(8);
-  requests[3].memory.release();
-  requests[3].memory.release();
+  requests[3]!.memory!.release();
+  requests[3]!.memory!.release();
   await settle();
   expect([running([requests[8]]), running([requests[9]])]).toEqual([1, 0]);
 });
@@ -56,7 +68,7 @@ test("requests that exceed the budget run one at a time", async () => {
   const requests = [ask(budget, client(1), 500), ask(budget, client(2), 500)];
   await settle();
   expect(running(requests)).toBe(1);
-  requests[0].memory.release();
+  requests[0]!.memory!.release();
   await settle();
   expect(running(requests)).toBe(2);
 });
@@ -75,7 +87,7 @@ test("smaller requests do not starve a large one", async () => {
   const large = ask(budget, client(1), 96);
   const later = askMany(budget, client(1), 16, 100);
   await settle();
-  for (const { memory } of first.slice(0, 6)) memory.release();
+  for (const { memory } of first.slice(0, 6)) memory!.release();
   await settle();
   expect([running([large]), running(later)]).toEqual([1, 0]);
 });
@@ -86,30 +98,30 @@ test("a full queue refuses at once, but not another client", async () => {
   const other = ask(budget, client(2), 96);
   await settle();
   expect(requests.map(({ error }) => error?.status)).toEqual([...Array(17).fill(undefined), 429]);
-  expect(requests[17].error.details.fix).toContain("raise the member's memory limit");
+  expect(requests[17]!.error!.details.fix).toContain("raise the member's memory limit");
   expect(other.error).toBeUndefined();
 });
 
 test("a wait ends with its client, or is refused after the time limit", async () => {
   const budget = new MemoryBudget(128 * mebibyte, { waitingMax: 16, waitSecondsMax: 60 });
   const [holder, gone, late] = askMany(budget, client(1), 96, 3);
-  gone.cancel();
+  gone!.cancel!();
   jest.advanceTimersByTime(59_000);
   await settle();
-  expect([gone.error.message, late.error]).toEqual([expect.stringContaining("canceled"), undefined]);
+  expect([gone!.error!.message, late!.error]).toEqual([expect.stringContaining("canceled"), undefined]);
   jest.advanceTimersByTime(1_000);
   await settle();
-  expect(late.error.status).toBe(429);
-  holder.memory.release();
+  expect(late!.error!.status).toBe(429);
+  holder!.memory!.release();
   expect(budget.reservedBytes).toBe(0);
 });
 
 test("only a slow client is disconnected, and only while others wait", () => {
   const budget = new MemoryBudget(128 * mebibyte);
-  const [stalled, trickling, reading, working] = [true, true, true, false].map(connection);
-  const all = [stalled, trickling, reading, working];
+  const [trickling, reading] = [connection(true), connection(true)];
+  const all = [connection(true), trickling, reading, connection(false)];
   for (const one of all) ask(budget, client(1, one), 32);
-  const pass = (seconds) => {
+  const pass = (seconds: number) => {
     for (let i = 0; i < seconds; i++) {
       trickling.transferredBytes += 100;
       reading.transferredBytes += 100_000;
@@ -128,8 +140,8 @@ test("transferred memory outlives the request and its connection", async () => {
   const stalled = connection(true);
   const [request, next] = askMany(budget, client(1, stalled), 96, 2);
   await settle();
-  const job = request.memory.transfer();
-  request.memory.release();
+  const job = request!.memory!.transfer();
+  request!.memory!.release();
   jest.advanceTimersByTime(20_000);
   await settle();
   expect([running([next]), stalled.isClosed]).toEqual([0, false]);
@@ -146,7 +158,7 @@ test("any mix of requests stays within twice the capacity, is served, and return
   });
   const property = fc.asyncProperty(fc.array(step, { maxLength: 80, size: "max" }), async (steps) => {
     const budget = new MemoryBudget(128 * mebibyte);
-    const requests = [];
+    const requests: Asked[] = [];
     for (const { host, mebibytes, end } of steps) {
       requests.push(ask(budget, client(host), mebibytes));
       requests[end]?.cancel?.();

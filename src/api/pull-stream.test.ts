@@ -28,16 +28,16 @@ test("a stream waits for the memory of other streams' messages, until these are 
   const streams = [1, 2, 3, 4].map(
     () => new PullStream(WatchResponseSchema, [], true, new StreamMemory(budget, ownCall)),
   );
-  const sent = [];
+  const sent: number[] = [];
   for (const [at, stream] of streams.entries()) {
     const send = () => (stream.send(message), sent.push(at));
     if (stream.hasMemoryFor(1_000_000)) send();
     else void stream.drained().then(() => stream.hasMemoryFor(1_000_000) && send());
   }
-  await streams[0].next();
+  await streams[0]!.next();
   await turn();
   expect(sent).toEqual([0]);
-  streams[0].poll();
+  streams[0]!.poll();
   await turn();
   expect(sent).toEqual([0, 1]);
   for (const stream of streams) stream.close();

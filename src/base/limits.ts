@@ -104,6 +104,8 @@ export function memoryLimitsOf(memoryBytes: number) {
     requestMemoryBytesMax: quarterBytes,
     /** The same for the events that REST watches are sending. */
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
+    /** The console's plans that wait for their confirmation. */
+    storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
     /** How many requests may wait for memory. The connection of each can hold the start of a body. */
     waitingRequestsMax: Math.min(2_048, Math.floor(memoryBytes / 1024 ** 2)),
     /** How many REST requests may be open, and as many streams. It bounds the memory that is too little to reserve. */
@@ -118,6 +120,7 @@ export const {
   watchersBytesMax,
   requestMemoryBytesMax,
   eventMemoryBytesMax,
+  storedPlanBytesMax,
   waitingRequestsMax,
   openRequestsMax,
 } = memoryLimitsOf(process.constrainedMemory());

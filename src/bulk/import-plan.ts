@@ -1,14 +1,20 @@
 /** Plans an import. The console and the REST API, and through it `keelson import`, all use this. */
-import { Gate } from "../api/gate";
-import type { ReadOptions } from "./files/formats";
+import { importFileBytesMax, type ReadOptions } from "./files/formats";
 import type { ImportFile } from "./files/import-file";
 import { readUploadedKeys } from "./files/uploaded-keys";
-import { importMemoryBytes } from "./memory";
 import type { ServiceAccess } from "./store";
 import { planWrites, type WritePlan } from "./write-plan";
 
-/** Files are parsed one at a time. Each waiting file is held in memory. */
-const parsing = new Gate(1, 32);
+/**
+ * The measured peak of an import, with its Worker and garbage. Even a tiny file can reach the fixed part, because aliases,
+ * nesting or a long prefix can turn it into 64 MiB of keys.
+ */
+const importBaseBytes = 160 * 1024 ** 2;
+const importFileFactor = 5;
+
+export function importMemoryBytes(fileBytes: number): number {
+  return importBaseBytes + importFileFactor * Math.min(fileBytes, importFileBytesMax);
+}
 
 export interface ImportOptions extends ReadOptions {
   /** Prepended to every key as is. */
@@ -34,28 +40,9 @@ export interface ImportPlan extends Omit<ImportFile, "keys"> {
 export async function planImport(
   access: ServiceAccess,
   file: Uint8Array,
-  options: ImportOptions,
+  { prefix, overwrite, listedMax, unchangedSince, ...readOptions }: ImportOptions,
 ): Promise<ImportPlan> {
-  const { name, format, encoding, indexLists, prefix } = options;
-  const estimateBytes = importMemoryBytes(file.length);
-  const { planned } = await parsing.pass(async () => {
-    const parsed = await readUploadedKeys(file, { name, format, encoding, indexLists });
-    const keyBytes = parsed.keys.records.bytes + parsed.keys.length * prefix.length;
-    const started = { planned: planParsed(access, parsed, options) };
-    // A failure must not count as unhandled while the gate is being left.
-    started.planned.catch(() => {});
-    // The keys are in memory twice while they are planned. If the estimate does not cover that, the next file must wait.
-    if (2 * keyBytes > estimateBytes) await started.planned;
-    return started;
-  }, access.call);
-  return planned;
-}
-
-async function planParsed(
-  access: ServiceAccess,
-  { keys, ...about }: ImportFile,
-  { prefix, overwrite, listedMax, unchangedSince }: ImportOptions,
-): Promise<ImportPlan> {
+  const { keys, ...about } = await readUploadedKeys(file, readOptions);
   const wanted = Iterator.from(keys).map(({ key, value }) => ({
     key: prefix.length === 0 ? key : Buffer.concat([prefix, key]),
     value,

@@ -7,6 +7,8 @@ import { plainLine } from "../values/visible";
 import type { ServiceAccess } from "./store";
 
 const kind = "write keys";
+/** A batch is copied while it is encoded, replicated and applied. */
+const batchMemoryBytes = 8 * 1024 ** 2;
 
 export interface WriteJobResult {
   readonly written: number;
@@ -26,13 +28,15 @@ interface WriteJobOptions {
 
 export function startWriteJob(
   { services, call }: ServiceAccess,
-  writes: WriteList,
+  writes: WriteList & { readonly bytes?: number },
   { skipped, isAttended = false }: WriteJobOptions = {},
 ): JobView<WriteJobResult> {
   // After a failed job, a client would have to assume that some keys were written.
   const readOnly = services.rights.readOnlyRefusalOf("keys");
   if (readOnly !== undefined) throw refuse(readOnly);
   return services.jobs.start(kind, call, async (context): Promise<WriteJobResult> => {
+    // Planning took most of the memory. A job can last long, and should not keep other requests waiting.
+    if (writes.bytes !== undefined) context.memory?.shrink(writes.bytes + batchMemoryBytes);
     const tally = new Tally();
     const commit = async (txn: TxnRequest): Promise<boolean> => {
       if (isAttended) await services.jobs.untilPolled(context);

@@ -139,7 +139,13 @@ export class Console implements PathHandler {
       visit.path.startsWith(sessionApiPath) || (node.method === "GET" && visit.path !== livePath);
     const hasSignedOut = mayStayOpen ? this.#sessions.signOutCheck(session) : undefined;
     if (hasSignedOut !== undefined) resetOnSignOut(response, hasSignedOut);
-    const answer = inZone(await this.#dispatch(visit), zone, this.options.wallMs);
+    const rendered = await this.#dispatch(visit);
+    const refusal = this.options.waiting.refusalOf(node, rendered);
+    const answer = inZone(
+      refusal ? this.#renderer.error(visit, refusal) : rendered,
+      zone,
+      this.options.wallMs,
+    );
     if (visit.path !== livePath) this.#count(node, visit, answer);
     const headers: Record<string, string> = { ...answer.headers, "x-request-id": visit.requestId };
     const cookie = session.cookie ?? renewed;

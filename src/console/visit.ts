@@ -6,6 +6,7 @@ import type { PlainCall } from "../api/plain-call";
 import type { HttpObserver } from "../api/observer";
 import type { Logger } from "../base/log";
 import type { AdminAccess } from "../transport/http/access/admin-access";
+import type { WaitingAnswers } from "../transport/http/connection/waiting-answers";
 import type { Answer } from "../api/http/answer";
 import type { PlainRequest } from "../transport/http/plain-request";
 import type { RawTarget } from "../api/http/raw-target";
@@ -22,6 +23,7 @@ export interface ConsoleOptions {
   readonly admission: Admission;
   readonly access: AdminAccess;
   readonly askRest: AskRest;
+  readonly waiting: WaitingAnswers;
   readonly sharedSessions: SessionSharing;
   /** Returns the security problems of this member, such as ports that are open to other machines. */
   readonly warnings: () => readonly SecurityWarning[];

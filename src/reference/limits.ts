@@ -130,6 +130,7 @@ const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> 
   watchersBytesMax: "Watchers (shared)",
   requestMemoryBytesMax: "Running REST and console requests (shared)",
   eventMemoryBytesMax: "Events that REST watches are sending (shared)",
+  storedPlanBytesMax: "Unconfirmed previews of imports, copies and undos in the console",
   waitingRequestsMax: "Requests that wait for memory (shared)",
   openRequestsMax: "Open REST requests, and open REST streams",
 };
@@ -153,6 +154,10 @@ function memorySection(): string[] {
         ["Reserved by an overview or a simple console page", needs("mediumRequestBytes")],
         ["Reserved by a list, a search, an export or a key's history", needs("largeRequestBytes")],
         ["Reserved by a copy, rename, undo, undelete or list of deletions", needs("bulkRequestBytes")],
+        [
+          "Reserved by an import",
+          `${limit("bulk/import-plan.ts", "importBaseBytes")}, and ${limit("bulk/import-plan.ts", "importFileFactor")} times the file`,
+        ],
         ["Reserved for a value in a request body", `${needs("rawBodyFactor")} times its size`],
         ["Reserved for JSON or a form", `${needs("parsedBodyFactor")} times its size`],
         ["Wait for memory", shared("requestWaitSecondsMax")],

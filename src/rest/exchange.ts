@@ -109,7 +109,6 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
 
   /**
    * Parses and validates the path, query, headers and body against `operation`. Throws a `Problem` if one is invalid.
-   * Before it reads the body, it waits for the memory that the request needs.
    */
   async read(operation: Operation, bytesMax: number, services: ApiServices): Promise<void> {
     const { tail } = operation;
@@ -126,6 +125,20 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
         fix: "For a conditional write, use /kv/{key}, or /txn with a comparison.",
       });
     if (operation.body?.kind === "json") this.#checkMediaType(operation.body.optional === true);
+    const bytes = await this.#readWithinMemory(operation, bytesMax, services);
+    if (operation.body?.kind === "raw") this.body = bytes;
+    else if (operation.body !== undefined)
+      this.body = bytes.length === 0 && operation.body.optional === true ? {} : parseJson(bytes);
+    this.#readIdempotency(operation, rawTail, bytes);
+    this.plain.onClose(() => this.cancel());
+  }
+
+  /** Reserves the request's memory, and returns its body when it is the request's turn to start. */
+  async #readWithinMemory(
+    operation: Operation,
+    bytesMax: number,
+    services: ApiServices,
+  ): Promise<Uint8Array> {
     const bodyBytes = announcedBodyBytes(this.plain);
     const declaredBytes = bytesNeeded(operation.memory, { query: this.query, bodyBytes, services });
     const bodyFactor = bodyFactorOf(operation);
@@ -139,11 +152,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     const usedBytes = Math.max(declaredBytes, bodyFactor * bytes.length);
     this.memory?.shrink(usedBytes);
     if (usedBytes >= mediumRequestBytes) await pacedStart(this);
-    if (operation.body?.kind === "raw") this.body = bytes;
-    else if (operation.body !== undefined)
-      this.body = bytes.length === 0 && operation.body.optional === true ? {} : parseJson(bytes);
-    this.#readIdempotency(operation, rawTail, bytes);
-    this.plain.onClose(() => this.cancel());
+    return bytes;
   }
 
   /** Returns the body after decompression. A streamed body is left to the handler. */

@@ -6,7 +6,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { assert } from "../base/assert";
 import type { Denial } from "../transport/http/access/browser-access";
 import type { PathHandler } from "../transport/http/path-handler";
-import { smallAnswerBytesMax, type WaitingAnswers } from "../transport/http/connection/waiting-answers";
+import type { WaitingAnswers } from "../transport/http/connection/waiting-answers";
 import type { LaneHandler, LaneRequest } from "../transport/http1/key-lane";
 import { type AdminAccess, visitorOf } from "../transport/http/access/admin-access";
 import type { Caller } from "../api/caller";
@@ -119,9 +119,9 @@ export class KeyRequestHandler implements LaneHandler {
       return caller;
     };
     const waiting = this.access.needsUser ? this.access.settle(request) : undefined;
-    let answer = await settled(this.api, waiting, plain, callerOf);
-    if (isLarge(answer)) answer = await unlessTooMuch(plain, answer, this.api, this.waiting);
-    const { status, headers: answerHeaders, body: answerBody } = answer;
+    const answer = await settled(this.api, waiting, plain, callerOf);
+    const sent = unlessTooMuch(plain, answer, this.api, this.waiting);
+    const { status, headers: answerHeaders, body: answerBody } = sent === answer ? answer : await sent;
     assert(typeof answerBody !== "function", "a single-key operation returned a stream");
     return { status, headers: answerHeaders, body: answerBody };
   }
@@ -146,24 +146,16 @@ function settled(
   );
 }
 
-function isLarge({ body }: Answer): boolean {
-  return body !== undefined && typeof body !== "function" && body.length > smallAnswerBytesMax;
-}
-
-/**
- * Returns `answer`, or an error if `answer` is large and too many large responses are already buffered for slow
- * clients. Only GET requests get this error, because they are safe to retry.
- */
+/** Returns `answer`, or an error if it is large and too many responses are already buffered for slow clients. */
 function unlessTooMuch(
   request: PlainRequest,
   answer: Answer,
   api: RestApi,
   waiting: WaitingAnswers,
 ): Promise<Answer> | Answer {
-  if (request.method !== "GET" || !isLarge(answer) || !waiting.isFull(request.remote)) return answer;
+  const problem = waiting.refusalOf(request, answer);
+  if (problem === undefined) return answer;
   return api.ask(request, () => {
-    throw new Problem("too-many-requests", "Too many responses are buffered for slow clients.", {
-      fix: "Read responses promptly, close unused connections, and retry in one second.",
-    });
+    throw problem;
   });
 }

@@ -192,6 +192,7 @@ export function createHttpApis(parts: HttpApiParts) {
   void sharedSessions.maintainKeys(options.managed !== undefined || options.hasPasswordListeners);
   const pages = new Console({
     sharedSessions,
+    waiting,
     askRest: (request, callerOf) => rest.api.ask(request, callerOf),
     warnings: () =>
       Object.entries({

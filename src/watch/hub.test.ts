@@ -584,7 +584,7 @@ describe("slow watchers", () => {
 
   test("W24 W25 live and old events wait in the history while the sink has no memory for them", () => {
     put("a", "old");
-    const clients = [open(), open()];
+    const clients = [open(), open()] as const;
     clients[0].create("a");
     clients[1].create("a", { start: 1 });
     for (const { reader } of clients) reader.hasMemoryFor = () => false;
@@ -592,7 +592,7 @@ describe("slow watchers", () => {
     settle();
     const values = () =>
       clients.map(({ reader }) =>
-        reader.messages.flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv.value).toString())),
+        reader.messages.flatMap(({ events }) => events.map(({ kv }) => Buffer.from(kv!.value).toString())),
       );
     expect(values()).toEqual([[], []]);
     expect(clients.map(({ stream }) => [stream.paused, stream.queued])).toEqual([

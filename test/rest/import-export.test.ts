@@ -321,8 +321,9 @@ test("one user's unfinished uploads do not block the imports of another", async 
   try {
     await Promise.all(uploads.map((upload) => new Promise((sent) => upload.write("apps/a: 1\n", sent))));
     expect(await send("root")).toBe(200);
-    expect(disconnected).toBe(0);
     await until("the uploads that hold memory are disconnected", () => disconnected > 0);
+    // Clients take turns, so root has not waited for all of them.
+    expect(disconnected).toBeLessThan(uploads.length / 2);
     for (const upload of uploads) upload.destroy();
     expect(await send("editor")).toBe(200);
   } finally {

@@ -13,7 +13,7 @@ import {
   importFormats,
   supportedFormats,
 } from "../../bulk/files/formats";
-import { planImport } from "../../bulk/import-plan";
+import { importMemoryBytes, planImport } from "../../bulk/import-plan";
 import { kubernetesPart, type ServiceAccess } from "../../bulk/store";
 import { selectedKeys } from "../../bulk/selection";
 import { startWriteJob } from "../../bulk/write-job";
@@ -182,7 +182,7 @@ export const importExportOperations = [
     id: "importKeys",
     method: "POST",
     path: "/import",
-    memory: "bulk",
+    memory: ({ bodyBytes }) => importMemoryBytes(bodyBytes),
     summary: "Import keys from a file",
     description:
       `${supportedFormats} Nested keys are joined with "/". The whole file is validated and compared with the store first. ` +

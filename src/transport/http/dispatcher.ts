@@ -90,8 +90,8 @@ export class Dispatcher {
   }
 
   /**
-   * Whether this is a gateway range, and too many response bytes are waiting for slow clients. REST refuses only large
-   * responses, and the console reserves memory for its own.
+   * Whether this is a gateway range, and too many response bytes are waiting for slow clients. REST and the console
+   * refuse only the responses that turn out to be large.
    */
   #isOverloaded({ socket }: IncomingMessage, path: string | undefined): boolean {
     const isRange = this.#isGatewayPath(path) && path?.endsWith("/range") === true;

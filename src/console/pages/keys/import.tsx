@@ -11,7 +11,12 @@ import {
   importKeysMax,
   supportedFormats,
 } from "../../../bulk/files/formats";
-import { type ImportOptions, type ImportPlan, planImport } from "../../../bulk/import-plan";
+import {
+  importMemoryBytes,
+  type ImportOptions,
+  type ImportPlan,
+  planImport,
+} from "../../../bulk/import-plan";
 import { Problem } from "../../../api/http/problem";
 import { plainLine } from "../../../values/visible";
 import { Button } from "../../components/button";
@@ -128,7 +133,7 @@ function importCommand(request: PageRequest, options: ImportOptions, command = "
 
 export const previewImport: Action = {
   path: "/keys/import/preview",
-  memory: "bulk",
+  memory: importMemoryBytes,
   section: "keys",
   permission: "write",
   bodyBytesMax: importFileBytesMax + 64 * 1024,

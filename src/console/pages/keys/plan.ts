@@ -1,6 +1,7 @@
 /** Keeps the planned writes of an import, copy, rename or undo until the user confirms them. */
 import { randomBytes } from "node:crypto";
 import { Problem } from "../../../api/http/problem";
+import { storedPlanBytesMax } from "../../../base/limits";
 import { bytesOf, written } from "../../../base/text/format";
 import { remember } from "../../../service/auth/remember";
 import type { ConsoleServices } from "../../page";
@@ -11,8 +12,6 @@ import type { Html } from "../../html";
 
 const storedPlansMax = 256;
 const keptMs = 15 * 60_000;
-/** The memory limit for all stored plans together. */
-const storedPlanBytesMax = Math.min(256 * 1024 ** 2, Math.floor(process.constrainedMemory() / 8));
 /** How many IDs of evicted plans are remembered, so that their users can be told what happened. */
 const evictedIdsMax = 4_096;
 const useCommand = "Select fewer keys, or use the keelson command or the REST API, which store no previews.";

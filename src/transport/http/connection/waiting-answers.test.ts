@@ -50,7 +50,7 @@ test("the small tail of a long response is not counted, since its delivery canno
   expect([socket.writableLength, waiting.bytes]).toEqual([0, 0]);
 });
 
-test("with too many unread responses, gateway ranges are rejected until they drain, but probes are not", async () => {
+test("with too many unread responses, large reads are rejected until they drain, but probes are not", async () => {
   const value = Buffer.alloc(12 * 1024 ** 2);
   const waiting = new WaitingAnswers(8 * 1024 ** 2);
   const httpServer = await runHttpServer(
@@ -65,17 +65,21 @@ test("with too many unread responses, gateway ranges are rejected until they dra
       },
     },
   );
-  const readers = [];
-  for (let reader = 0; reader < 3; reader++) {
-    const socket = await httpServer.connect();
-    socket.pause();
-    socket.write("GET /value HTTP/1.1\r\nHost: x\r\n\r\n");
-    readers.push(socket);
-  }
+  const reader = await httpServer.connect();
+  reader.pause();
+  reader.write("GET /value HTTP/1.1\r\nHost: x\r\n\r\n");
   const statusOf = async (path: string, method = "GET"): Promise<number> =>
     (await fetch(httpServer.url + path, { method })).status;
   await until("too much waits", () => waiting.isFull("127.0.0.1:1"));
   expect(waiting.isFull("192.0.2.1:1")).toBe(false);
+  const refused = (method: string, body: Uint8Array) =>
+    waiting.refusalOf({ method, remote: "127.0.0.1:1" }, { body })?.status;
+  const small = value.subarray(0, 1_000);
+  expect([refused("GET", value), refused("GET", small), refused("PUT", value)]).toEqual([
+    429,
+    undefined,
+    undefined,
+  ]);
   const range = await fetch(`${httpServer.url}/v3/kv/range`, { method: "POST", body: "{}" });
   expect([range.status, await range.json()]).toEqual([
     429,
@@ -84,7 +88,7 @@ test("with too many unread responses, gateway ranges are rejected until they dra
   expect(await statusOf("/health")).toBe(200);
   // Writes are not refused, because their answers are small. Status 501, because the test has no KV service.
   expect(await statusOf("/v3/kv/put", "POST")).toBe(501);
-  for (const socket of readers) socket.destroy();
+  reader.destroy();
   await until("nothing waits", () => waiting.bytes === 0);
   expect(await statusOf("/v3/kv/range", "POST")).toBe(501);
   await httpServer.close();

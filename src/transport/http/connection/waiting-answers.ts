@@ -3,12 +3,15 @@
  * reads are refused. Clients are told apart by their address.
  */
 import type { Duplex } from "node:stream";
+import type { Answer } from "../../../api/http/answer";
+import { Problem } from "../../../api/http/problem";
 import { ByteBudget, clientOf, unreadResponses } from "../../../base/byte-budget";
 import { unreadRangeBytesMax } from "../../../base/limits";
 import { remoteAddress } from "../../remote-address";
+import type { PlainRequest } from "../plain-request";
 
 /** Answers up to this size are always sent, however many others are unread. */
-export const smallAnswerBytesMax = 64 * 1024;
+const smallAnswerBytesMax = 64 * 1024;
 /**
  * Limit for the unread response bytes of all clients together: 256 MiB, or less on a small machine. In practice only
  * slow clients contribute to the total.
@@ -69,6 +72,18 @@ export class WaitingAnswers {
       socket.destroy();
     }
     return !this.#budget.admits(clientOf("", remote), 0);
+  }
+
+  /** The error to send instead of a large response while too many are unread. Only a GET is safe to refuse so late. */
+  refusalOf(
+    { method, remote }: Pick<PlainRequest, "method" | "remote">,
+    { body }: Pick<Answer, "body">,
+  ): Problem | undefined {
+    const isLarge = body !== undefined && typeof body !== "function" && body.length > smallAnswerBytesMax;
+    if (!isLarge || method !== "GET" || !this.isFull(remote)) return undefined;
+    return new Problem("too-many-requests", "Too many responses are buffered for slow clients.", {
+      fix: "Read responses promptly, close unused connections, and retry in one second.",
+    });
   }
 
   #forget(socket: Duplex): void {
