@@ -24,8 +24,8 @@ export const scanComparisonsMax = 200_000;
  * (`history-reader.ts`). Times are measured in scanned rows.
  */
 export const searchShare = 1 / 8;
-/** A group's first search may always take this long. */
-export const firstSearchRowsMin = 128;
+/** A group's first read is a search if that takes about one step at most. Otherwise a scan first samples the writes. */
+export const firstSearchRowsMax = 1_000;
 /** No search starts that is estimated to take longer, about 30 steps, because its watcher keeps its turn meanwhile. */
 export const searchRowsMax = 32_000;
 /** A row that a search reads costs this many scanned rows more than the same row in a scan. */

@@ -7,7 +7,7 @@ import type { Revision } from "../base/ids";
 import type { RevisionChanges } from "../state/mvcc/changes";
 import type { History } from "../state/mvcc/history";
 import {
-  firstSearchRowsMin,
+  firstSearchRowsMax,
   searchedRowExtraCost,
   searchRowsMax,
   searchShare,
@@ -19,6 +19,8 @@ import { RevisionEvents } from "./revision-events";
 import type { Group } from "./stream";
 
 export type ReadLimits = Pick<WorkBudget, "revisionsMax" | "bytesMax">;
+
+const sampledChangesMax = 100;
 
 export class HistoryReader {
   readonly #history: History;
@@ -45,7 +47,8 @@ export class HistoryReader {
   ): Generator<void, ScanWindow> {
     const { start: low, end: high = `${low}\0`, noPut, noDelete } = group.interest;
     const query = { low, high, noPut, noDelete, from, to, rowsMax: revisionsMax, bytesMax };
-    let credit = this.#credits.get(group) ?? Math.max(firstSearchRowsMin, (to - from) * searchShare);
+    const isFirst = !this.#credits.has(group);
+    let credit = this.#credits.get(group) ?? firstSearchRowsMax;
     if (credit > 0 && this.#history.searchCostRows(query) <= Math.min(credit, searchRowsMax)) {
       const { revisions, next, savedRows } = yield* this.#history.search(query);
       credit = charged(savedRows, searchedRowExtraCost * countChanges(revisions));
@@ -60,7 +63,9 @@ export class HistoryReader {
       read = this.#history.changes(from, scanTo, revisionsMax, bytesMax, read.partial);
     }
     assert(read.next > from, `reading the history made no progress at revision ${from}`);
-    this.#credits.set(group, charged(credit, -searchShare * wastedRows(read.revisions, group)));
+    // The first scan stands for all those that the watcher would still need.
+    const scans = isFirst ? Math.max(1, (to - from) / (read.next - from)) : 1;
+    this.#credits.set(group, charged(credit, -searchShare * scans * wastedRows(read.revisions, group)));
     return { from, entries: this.#eventsOf(read.revisions), next: Math.min(read.next, to + 1) };
   }
 
@@ -78,15 +83,17 @@ function countChanges(revisions: readonly RevisionChanges[]): number {
   return revisions.reduce((sum, { changes }) => sum + changes.length, 0);
 }
 
-/** Estimates what a search would have saved. Of a large revision, it examines only a sample of the changes. */
+/** Estimates from a sample of the changes what a search would have saved. */
 function wastedRows(revisions: readonly RevisionChanges[], { interest }: Group): number {
+  const stride = 1 + Math.floor(countChanges(revisions) / sampledChangesMax);
   let wasted = 0;
+  let at = 0;
   for (const { changes } of revisions) {
-    const stride = 1 + (changes.length >> 10);
-    for (let at = 0; at < changes.length; at += stride) {
+    for (; at < changes.length; at += stride) {
       const isWanted = wantsKey(interest, changes[at]!.key) && wantsType(interest, changes[at]!);
       wasted += stride * (isWanted ? -searchedRowExtraCost : 1);
     }
+    at -= changes.length;
   }
   return wasted;
 }

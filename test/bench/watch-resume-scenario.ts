@@ -37,7 +37,13 @@ const oneKey = (at: number): string => `keys/${at}`;
 const narrow = (at: number): string => `teams/${at % 10}/${at}/`;
 const phases: readonly Phase[] = [
   { name: "keys", title: "keys", watched: oneKey, ratioGoal: 0.5 },
-  { name: "keys-streams", title: "keys, a stream each", watched: oneKey, streams: watcherCount },
+  {
+    name: "keys-streams",
+    title: "keys, a stream each",
+    watched: oneKey,
+    streams: watcherCount,
+    ratioGoal: 0.5,
+  },
   { name: "prefixes", title: "prefixes", watched: narrow, ratioGoal: 1 },
   {
     name: "prefixes-streams",
