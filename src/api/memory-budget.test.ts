@@ -6,7 +6,7 @@ import { type ClientConnection, type Holder, MemoryBudget, type Reservation } fr
 
 const mebibyte = 1024 ** 2;
 const client = (host: number, connection?: ClientConnection) => ({
-  caller: unauthenticated(),
+  caller: unauthenticated(undefined),
   remote: `10.0.0.${host}:1`,
   connection,
 });
@@ -93,7 +93,7 @@ test("smaller requests do not starve a large one", async () => {
 });
 
 test("a full queue refuses at once, but not another client", async () => {
-  const budget = new MemoryBudget(128 * mebibyte, { waitingMax: 16, waitSecondsMax: 60 });
+  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 32 * 1024, waitSecondsMax: 60 });
   const requests = askMany(budget, client(1), 96, 18);
   const other = ask(budget, client(2), 96);
   await settle();
@@ -102,8 +102,15 @@ test("a full queue refuses at once, but not another client", async () => {
   expect(other.error).toBeUndefined();
 });
 
+test("the start of a waiting request's body counts towards the queue", async () => {
+  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 5 * mebibyte, waitSecondsMax: 60 });
+  const requests = askMany(budget, { ...client(1), bodyBytes: Infinity }, 96, 20);
+  await settle();
+  expect(requests.filter(({ error }) => error === undefined)).toHaveLength(1 + 10);
+});
+
 test("a wait ends with its client, or is refused after the time limit", async () => {
-  const budget = new MemoryBudget(128 * mebibyte, { waitingMax: 16, waitSecondsMax: 60 });
+  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 32 * 1024, waitSecondsMax: 60 });
   const [holder, gone, late] = askMany(budget, client(1), 96, 3);
   gone!.cancel!();
   jest.advanceTimersByTime(59_000);

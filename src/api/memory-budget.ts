@@ -16,6 +16,12 @@ const clientBytesPerSecondMin = 32 * 1024;
 const slowSecondsMax = 10;
 const crowdedSlowSecondsMax = 3;
 
+/** A waiting request holds its connection, and one read from its socket if it has a body. */
+const connectionBytes = 32 * 1024;
+const socketReadBytesMax = 512 * 1024;
+/** A client with fewer waiting requests of one size class may add one even if the queues are full. */
+const lightQueueLength = 8;
+
 /** The connection to a client, as far as it shows that the client delays its request. */
 export interface ClientConnection {
   /** Whether the request cannot continue until the client sends or reads more. */
@@ -28,6 +34,8 @@ export interface ClientConnection {
 /** For whom memory is reserved. */
 export interface Holder extends Pick<Call, "caller" | "remote"> {
   readonly connection?: ClientConnection | undefined;
+  /** The size of a body that has not been read yet. */
+  readonly bodyBytes?: number;
 }
 
 export interface Reservation extends Disposable {
@@ -54,13 +62,18 @@ interface Progress {
 }
 
 interface QueueLimits {
-  readonly waitingMax: number;
+  /** The memory that the waiting requests may hold. */
+  readonly queueBytesMax: number;
   readonly waitSecondsMax: number;
 }
 
 /** Each client has a queue and a share of the reserve for each size class. */
 function accountOf({ caller, remote }: Holder, bytes: number): string {
   return classBytes.findIndex((bytesMax) => bytes <= bytesMax) + clientOf(caller.user, remote);
+}
+
+function queueBytesOf({ bodyBytes = 0 }: Holder): number {
+  return connectionBytes + Math.min(bodyBytes, socketReadBytesMax);
 }
 
 function exhausted(): Problem {
@@ -75,13 +88,14 @@ export class MemoryBudget {
   readonly #queues = new Map<string, Set<Waiter>>();
   /** The reservations that a slow client can prolong. */
   readonly #supervised = new ChurnMap<Reservation, Progress>();
-  #waiting = 0;
-  #waitingBytes = 0;
+  /** What the waiting requests hold, and what they ask for. */
+  #queueBytes = 0;
+  #demandBytes = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
 
   constructor(
     capacityBytes: number,
-    private readonly limits: QueueLimits = { waitingMax: Infinity, waitSecondsMax: Infinity },
+    private readonly limits: QueueLimits = { queueBytesMax: Infinity, waitSecondsMax: Infinity },
   ) {
     this.#reserved = new ByteBudget(capacityBytes);
   }
@@ -92,7 +106,7 @@ export class MemoryBudget {
 
   /** Whether `bytes` can be reserved without waiting. */
   admits(holder: Holder, bytes: number): boolean {
-    if (this.#waiting === 0 && this.#reserved.fits(this.#counted(bytes))) return true;
+    if (this.#queues.size === 0 && this.#reserved.fits(this.#counted(bytes))) return true;
     const account = accountOf(holder, bytes);
     return !this.#queues.has(account) && this.#reserved.fitsReserve(account, this.#counted(bytes));
   }
@@ -116,8 +130,8 @@ export class MemoryBudget {
     const { promise, resolve, reject } = Promise.withResolvers<Reservation>();
     const waiter: Waiter = { holder, bytes, waitedSeconds: 0, resolve, reject };
     this.#queues.set(account, queue.add(waiter));
-    this.#waiting++;
-    this.#waitingBytes += this.#counted(bytes);
+    this.#queueBytes += queueBytesOf(holder);
+    this.#demandBytes += this.#counted(bytes);
     this.#timer ??= setInterval(() => this.#everySecond(), 1_000).unref();
     onCancel(() => this.#refuse(waiter, refuse("canceled")));
     return promise;
@@ -130,8 +144,7 @@ export class MemoryBudget {
 
   /** One client may fill the queues, but others can then still enter them. */
   #mayWait(own: ReadonlySet<Waiter>): boolean {
-    const { waitingMax } = this.limits;
-    return this.#waiting < (own.size < waitingMax / 8 ? 2 * waitingMax : waitingMax);
+    return this.#queueBytes < (own.size < lightQueueLength ? 2 : 1) * this.limits.queueBytesMax;
   }
 
   #reservation(account: string, bytes: number, connection: ClientConnection | undefined): Reservation {
@@ -179,8 +192,9 @@ export class MemoryBudget {
     const queue = this.#queues.get(account);
     if (queue?.delete(waiter) !== true) return false;
     if (queue.size === 0) this.#queues.delete(account);
-    this.#waitingBytes -= this.#counted(waiter.bytes);
-    if (--this.#waiting === 0) {
+    this.#queueBytes -= queueBytesOf(waiter.holder);
+    this.#demandBytes -= this.#counted(waiter.bytes);
+    if (this.#queues.size === 0) {
       clearInterval(this.#timer);
       this.#timer = undefined;
     }
@@ -200,7 +214,7 @@ export class MemoryBudget {
   }
 
   #disconnectSlowClients(): void {
-    const secondsMax = this.#waitingBytes > this.#reserved.capacity ? crowdedSlowSecondsMax : slowSecondsMax;
+    const secondsMax = this.#demandBytes > this.#reserved.capacity ? crowdedSlowSecondsMax : slowSecondsMax;
     for (const progress of this.#supervised.values()) {
       const { waitsForClient, transferredBytes } = progress.connection;
       const isSlow = waitsForClient && transferredBytes - progress.transferredBytes < clientBytesPerSecondMin;

@@ -3,7 +3,7 @@ import {
   eventMemoryBytesMax,
   requestMemoryBytesMax,
   requestWaitSecondsMax,
-  waitingRequestsMax,
+  requestQueueBytesMax,
 } from "../base/limits";
 import { MemoryBudget } from "./memory-budget";
 
@@ -39,7 +39,7 @@ export function bytesNeeded<Input>(need: MemoryNeed<Input>, input: Input): numbe
 
 /** All members in one process share the budgets, as they share its memory. */
 export const requestMemory = new MemoryBudget(requestMemoryBytesMax, {
-  waitingMax: waitingRequestsMax,
+  queueBytesMax: requestQueueBytesMax,
   waitSecondsMax: requestWaitSecondsMax,
 });
 

@@ -106,8 +106,8 @@ export function memoryLimitsOf(memoryBytes: number) {
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
-    /** How many requests may wait for memory. The connection of each can hold the start of a body. */
-    waitingRequestsMax: Math.min(2_048, Math.floor(memoryBytes / 1024 ** 2)),
+    /** The memory of the connections of requests that wait for memory. */
+    requestQueueBytesMax: Math.floor(quarterBytes / 4),
     /** How many REST requests may be open, and as many streams. It bounds the memory that is too little to reserve. */
     openRequestsMax: Math.min(4_096, Math.floor(memoryBytes / (256 * 1024))),
   };
@@ -121,7 +121,7 @@ export const {
   requestMemoryBytesMax,
   eventMemoryBytesMax,
   storedPlanBytesMax,
-  waitingRequestsMax,
+  requestQueueBytesMax,
   openRequestsMax,
 } = memoryLimitsOf(process.constrainedMemory());
 /**

@@ -131,7 +131,7 @@ const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> 
   requestMemoryBytesMax: "Running REST and console requests (shared)",
   eventMemoryBytesMax: "Events that REST watches are sending (shared)",
   storedPlanBytesMax: "Unconfirmed previews of imports, copies and undos in the console",
-  waitingRequestsMax: "Requests that wait for memory (shared)",
+  requestQueueBytesMax: "Requests that wait for memory (shared)",
   openRequestsMax: "Open REST requests, and open REST streams",
 };
 
@@ -160,6 +160,10 @@ function memorySection(): string[] {
         ],
         ["Reserved for a value in a request body", `${needs("rawBodyFactor")} times its size`],
         ["Reserved for JSON or a form", `${needs("parsedBodyFactor")} times its size`],
+        [
+          "Counted for a waiting request",
+          `${budget("connectionBytes")}, and up to ${budget("socketReadBytesMax")} of its body`,
+        ],
         ["Wait for memory", shared("requestWaitSecondsMax")],
         ["Minimum transfer rate of a client while others wait", budget("clientBytesPerSecondMin")],
         ["Time below that rate", budget("slowSecondsMax")],

@@ -24,12 +24,10 @@ interface Limits {
   readonly idleMs: number;
 }
 
-/** Further calls are refused as overloaded. Each waiting call holds its input in memory. */
-const waitingCallsMax = 32;
-
 /** The calling side. The Worker is started on demand. */
 export class WorkerCalls<Offered extends Functions> {
-  readonly #gate = new Gate(1, waitingCallsMax);
+  /** The callers have reserved the memory of their inputs, which limits how many wait. */
+  readonly #gate = new Gate(1);
   readonly #thread: OnDemandThread<FunctionCall, ProblemFields>;
 
   constructor(
@@ -42,7 +40,7 @@ export class WorkerCalls<Offered extends Functions> {
   }
 
   /**
-   * Rethrows the function's Problems. Throws a Problem at the time limit, and `overloaded` if the queue is full.
+   * Rethrows the function's Problems. Throws a Problem at the time limit.
    * A parameter that is an `ArrayBuffer` is moved to the Worker, so the caller loses access to it.
    */
   call<Name extends keyof Offered & string>(
@@ -73,7 +71,14 @@ export class WorkerCalls<Offered extends Functions> {
 /** The Worker's side. */
 export function offer(functions: Functions): void {
   serveJobs<FunctionCall>(
-    ({ name, parameters }) => functions[name]!(...(parameters as never[])),
+    async ({ name, parameters }) => {
+      try {
+        return await functions[name]!(...(parameters as never[]));
+      } finally {
+        // An idle Worker collects no garbage, and the caller's reservation ends with the call.
+        setImmediate(() => Bun.gc(true));
+      }
+    },
     (error) => (error instanceof Problem ? { kind: error.kind, details: error.details } : undefined),
   );
 }

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { connect as connectTls, createServer as createTlsServer, type TLSSocket } from "node:tls";
 import { sentChain } from "../../src/client/x509/handshake";
 import { parseChain } from "../../src/client/x509/verify";
-import { runtimeSettings } from "../../src/server/process/runtime-settings";
+import { earlyCollectionSettings, runtimeSettings } from "../../src/server/process/runtime-settings";
 import { TestCa } from "../../src/transport/tls/test-support";
 import { scratchDir } from "../tools/server";
 
@@ -120,7 +120,7 @@ test("the variables for garbage collection and memory release are read at startu
   // Several timers, so that one pause of the process cannot use up the whole time.
   const waiting = program("for (let round = 0; round < 6; round++) await Bun.sleep(100);");
   const outputWith = async (more: Record<string, string>): Promise<string> => {
-    const env = { ...runtimeSettings, BUN_JSC_logGC: "1", ...more };
+    const env = { ...runtimeSettings, ...earlyCollectionSettings, BUN_JSC_logGC: "1", ...more };
     return Bun.spawn([process.execPath, waiting], { env, stdout: "ignore", stderr: "pipe" }).stderr.text();
   };
   const [tuned, frequent] = await Promise.all([
@@ -128,7 +128,7 @@ test("the variables for garbage collection and memory release are read at startu
     outputWith({ BUN_GC_TIMER_INTERVAL: "10" }),
   ]);
   expect(tuned).toContain("percentCPUPerMBForEdenTimer=0.001");
-  for (const name of Object.keys(runtimeSettings))
+  for (const name of Object.keys({ ...runtimeSettings, ...earlyCollectionSettings }))
     if (name.startsWith("BUN_JSC_")) expect(tuned).toContain(`${name.slice("BUN_JSC_".length)}=`);
   expect(tuned).toContain("'purge_delay': 1000");
   expect(tuned).toContain("'purge_holes_min_interval': 1000");

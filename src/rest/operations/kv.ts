@@ -310,9 +310,9 @@ async function remove(request: RestRequest<unknown, { prev: boolean }, unknown>,
   );
 }
 
-/** The previous value is read, encoded, decoded and written as JSON. */
+/** The previous value is read, encoded, decoded and written as JSON, while the new one is still in memory. */
 function previousValueMemory({ query, services }: MemoryInput<{ prev: boolean }>): number {
-  return query.prev === true ? 6 * services.store.longestRecordBytes : 0;
+  return query.prev === true ? 10 * services.store.longestRecordBytes : 0;
 }
 
 function operationsAt(tail: TailParameter, suffix: "" | "64", expiring: string) {

@@ -11,6 +11,16 @@ import { openLibrary } from "../../storage/libc";
 import { syncsMax } from "../../storage/wal/sync-overlap";
 
 /**
+ * By default, the runtime lets the heap double until the process has 80 % of its memory limit. The memory that requests
+ * may reserve would not fit beside that much garbage.
+ */
+export const earlyCollectionSettings = {
+  BUN_JSC_smallHeapRAMFraction: "0.4",
+  BUN_JSC_mediumHeapRAMFraction: "0.5",
+  BUN_JSC_criticalGCMemoryThreshold: "0.6",
+};
+
+/**
  * With 16 GiB of memory or more, the runtime lets the heap grow to three times its live size before it collects
  * garbage. With less, the factor is two. A factor of three would add 900 MB of garbage to the key index of three
  * million keys. So these settings keep that factor only for small heaps, where it saves the most collections. To decide
@@ -19,7 +29,7 @@ import { syncsMax } from "../../storage/wal/sync-overlap";
  */
 function heapGrowthSettings(): Record<string, string> {
   const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
-  if (memoryBytes < 16 * 1024 ** 3) return {};
+  if (memoryBytes < 16 * 1024 ** 3) return earlyCollectionSettings;
   return {
     BUN_JSC_heapGrowthFunctionThresholdInMB: String(2 ** 31 - 1),
     BUN_JSC_smallHeapRAMFraction: ((512 * 1024 ** 2) / memoryBytes).toFixed(8),

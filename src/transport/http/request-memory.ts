@@ -21,7 +21,8 @@ export function reserveMemory(
   call: Pick<Call, "caller" | "trace">,
   bytes: number,
 ): Promise<Reservation> {
-  const holder = { caller: call.caller, remote: request.remote, connection: request.connection };
+  const { remote, connection } = request;
+  const holder = { caller: call.caller, remote, connection, bodyBytes: announcedBodyBytes(request) };
   if (requestMemory.admits(holder, bytes)) return Promise.resolve(requestMemory.take(holder, bytes));
   const reserved = requestMemory.reserve(holder, bytes, (listener) => request.onClose(listener));
   return waitIn("queue", call, reserved);

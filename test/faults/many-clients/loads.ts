@@ -1,5 +1,5 @@
 /** The requests that make each operation, page and action largest. Loads that write come after those that read. */
-import { expect } from "bun:test";
+import { deepStrictEqual } from "node:assert";
 import { isFullLevel } from "../../tools/level";
 import type { Load } from "./flood";
 import { occurrences, type Payload, send } from "./requests";
@@ -82,11 +82,12 @@ async function writeToWatchers(scene: Scene): Promise<void> {
   if (status !== 200) throw new Error(`the healthy watcher did not get its events: ${status} ${text}`);
 }
 
-async function expectOnlyLargeReadsRefused({ url }: Scene): Promise<void> {
+/** These come from another address than the stalled clients, which use a Unix socket. */
+async function expectOthersServed({ url }: Scene): Promise<void> {
   const statuses = [];
   for (const target of [`${api}/kv/${largest}`, `${api}/status`, "/ui/"])
     statuses.push((await send(url, { method: "GET", target }, AbortSignal.timeout(60_000))).status);
-  expect(statuses).toEqual([429, 200, 200]);
+  deepStrictEqual(statuses, [200, 200, 200]);
 }
 
 /** Previews a few copies in the console, and returns the forms that confirm them. */
@@ -157,7 +158,7 @@ const restReads: readonly Load[] = [
   { ...deletions, waitsForAll: true },
   value,
   valueAsJson,
-  { ...unread(value), meanwhile: expectOnlyLargeReadsRefused },
+  { ...unread(value), meanwhile: expectOthersServed },
   largeList,
   unread(largeList),
   longList,
@@ -359,7 +360,11 @@ const writes: readonly Load[] = [
     send: `POST ${api}/import?format=ndjson`,
     succeeds: [200, 202],
   }),
-  largePut,
+  { ...largePut, clients: 1_000 },
+  {
+    ...post(1_000, "/txn", { then: [{ put: { key: "/counter", value: "1" } }, { get: { key: largest } }] }),
+    name: "POST /api/v1/txn with a small write and a large result",
+  },
   { send: [`DELETE ${api}/kv//doomed/{n}?prev=true`], clients: deleters, body: deletable },
   slow({
     send: Array.from(
