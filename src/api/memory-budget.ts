@@ -5,7 +5,7 @@
 import { ByteBudget, clientOf } from "../base/byte-budget";
 import { ChurnMap } from "../base/churn-map";
 import { refuse } from "../base/errors";
-import type { Call } from "./call";
+import type { Caller } from "./caller";
 import { Problem } from "./http/problem";
 
 /** The upper ends of the size classes, except the last. A request never waits behind those of a larger class. */
@@ -32,7 +32,9 @@ export interface ClientConnection {
 }
 
 /** For whom memory is reserved. */
-export interface Holder extends Pick<Call, "caller" | "remote"> {
+export interface Holder {
+  readonly caller: Caller;
+  readonly remote?: string | undefined;
   readonly connection?: ClientConnection | undefined;
   /** The size of a body that has not been read yet. */
   readonly bodyBytes?: number;

@@ -7,17 +7,12 @@ import type { ServiceAccess } from "./store";
 
 const options = { prefix: emptyBytes, overwrite: false, listedMax: 10 };
 
-/** An empty store. `onRead` runs before each range request is answered. */
-function emptyStore(
-  onRead = async (): Promise<void> => {},
-  mayRead = (_key: Uint8Array) => true,
-): ServiceAccess {
+function emptyStore(mayRead = (_key: Uint8Array) => true): ServiceAccess {
   const services = {
     store: { revision: 1, keys: { range: () => ({ count: 0 }) } },
     kv: {
       async range({ key }: { readonly key: Uint8Array }) {
         if (!mayRead(key)) throw new Error("permission denied");
-        await onRead();
         return { header: { revision: 1n }, kvs: [] };
       },
     },
@@ -47,28 +42,8 @@ test("a plan keeps no object per key, and little more than the bytes of the file
 });
 
 test("a missing key that the user may not read is refused", async () => {
-  const access = emptyStore(undefined, (key) => Buffer.from(key).toString() !== "c");
+  const access = emptyStore((key) => Buffer.from(key).toString() !== "c");
   await expect(planImport(access, Buffer.from("a=1\nb=1\nc=1\n"), options)).rejects.toThrow(
     "permission denied",
   );
-});
-
-test("a file whose keys outgrow it is planned before the next file is parsed, and other files are not", async () => {
-  const aliases = `a: &a ${"v".repeat(5_000)}\nb: &b\n${lines(100, (at) => ` ${at}: *a`)}${lines(40, (at) => `k${at}: *b`)}`;
-  const withLongPrefix = { ...options, prefix: new Uint8Array(32 * 1024) };
-  for (const [text, given, expected] of [
-    [aliases, options, ["first", "second"]],
-    [lines(500, (at) => `${at}=`), withLongPrefix, ["first", "second"]],
-    ["a=1", options, ["second", "first"]],
-  ] as const) {
-    const order: string[] = [];
-    const secondDone = Promise.withResolvers<void>();
-    const slowStore = emptyStore(() => (expected[0] === "first" ? Bun.sleep(200) : secondDone.promise));
-    const first = planImport(slowStore, Buffer.from(text), given).then(() => order.push("first"));
-    await planImport(emptyStore(), Buffer.from("b=1"), options);
-    order.push("second");
-    secondDone.resolve();
-    await first;
-    expect(order).toEqual([...expected]);
-  }
 });

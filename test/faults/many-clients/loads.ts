@@ -204,7 +204,21 @@ const restReads: readonly Load[] = [
   get(200, `${api}/previews/{deletion}/deleted-keys`),
 ];
 
+/** 15 KB of YAML whose aliases make 60 MB of values. */
+function aliasFile(): string {
+  const lines = (count: number, line: (at: number) => string): string =>
+    Array.from({ length: count }, (_, at) => `${line(at)}\n`).join("");
+  return `a: &a ${"v".repeat(12_000)}\nb: &b\n${lines(100, (at) => ` ${at}: *a`)}${lines(49, (at) => `k${at}: *b`)}`;
+}
+
 const dryRuns: readonly Load[] = [
+  {
+    name: "POST /api/v1/import of a small file that expands",
+    send: `POST ${api}/import?dryRun=true&format=yaml`,
+    clients: 8,
+    body: () => raw(aliasFile()),
+    servesAll: true,
+  },
   { ...importPreview, clients: 4, waitsForAll: true },
   copyPreview,
   post(40, "/keys/rename", { prefix: "/large/", to: "/renamed/", dryRun: true }),
