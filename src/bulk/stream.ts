@@ -1,5 +1,6 @@
 /** Reads all keys and values of a range at one revision, piece by piece. */
 import { create } from "@bufbuild/protobuf";
+import { refuse } from "../base/errors";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { RangeRequestSchema, RangeStreamResponseSchema } from "../proto/gen/etcd/rpc_pb";
 import { PlainCall } from "../api/plain-call";
@@ -18,12 +19,19 @@ export async function* keysOf(
     RangeStreamResponseSchema,
     [request],
   ).start((self) => services.kv.rangeStream(self, call));
+  const stop = (): void => {
+    call.cancel();
+    stream.close();
+  };
+  // A request can end without finishing this generator, for example if its response is never started.
+  asked.onCancel(stop);
   try {
     for (let chunk = await stream.next(); chunk !== undefined; chunk = await stream.next()) {
       yield* chunk.rangeResponse?.kvs ?? [];
     }
+    // A closed stream drops its last keys, so its end must not look like the end of the range.
+    if (asked.canceled) throw refuse("canceled");
   } finally {
-    call.cancel();
-    stream.close();
+    stop();
   }
 }

@@ -224,6 +224,7 @@ export class Console implements PathHandler {
     const { route: page, parameters } = found;
     this.#permissions.check(visit.call, page, visit.node.target);
     this.#permissions.checkWritable(visit.call, page, visit.node.target);
+    visit.node.onClose(() => visit.call.cancel());
     const memoryBytes = pageMemoryBytes(page, new Query(visit.target.query));
     visit.call.memory = await reserveMemory(visit.node, visit.call, memoryBytes);
     const forwarded = await this.#forwarder.page(visit);

@@ -97,7 +97,6 @@ export class LivePages {
       target,
       ...this.renderer.callerFields(call),
       formToken: "",
-      exchange: () => call,
       theme: "system",
       zone: utc,
       origin,

@@ -26,7 +26,7 @@ export interface ConsoleServices extends ApiServices {
 /** What console code needs in order to call services on behalf of a user. */
 export interface StoreAccess {
   readonly services: ConsoleServices;
-  /** Pass this to service methods. It identifies the session's user. */
+  /** Pass this to service methods. It identifies the session's user. A page's call is canceled when the browser leaves. */
   readonly call: Call;
 }
 
@@ -46,8 +46,6 @@ export interface PageRequest extends StoreAccess {
   clicks(clears?: boolean): Promise<Clicks>;
   /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
-  /** Returns a signal that is canceled when the response is complete or the browser has disconnected. */
-  exchange(): Pick<Call, "canceled" | "onCancel">;
   readonly theme: Theme;
   /** The time zone of times that the user enters without one. Render times in UTC; `time-zone.ts` converts them. */
   readonly zone: string;

@@ -1,6 +1,5 @@
 /** Builds the request that a page sees, and turns the page's content or an error into an HTTP response. */
 import type { Call } from "../api/call";
-import { Cancelable } from "../api/cancelable";
 import type { Answer } from "../api/http/answer";
 import { adviceHeaders, type Problem } from "../api/http/problem";
 import { whileLoggedIn } from "../transport/http/access/while-logged-in";
@@ -51,11 +50,6 @@ export class Renderer {
       target: target.query === "" ? target.path : `${target.path}?${target.query}`,
       ...this.callerFields(call),
       formToken: session.formToken,
-      exchange() {
-        const exchange = new Cancelable();
-        node.onClose(() => exchange.cancel());
-        return exchange;
-      },
       theme,
       zone,
       origin,

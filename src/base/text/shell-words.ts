@@ -17,10 +17,8 @@ export function argumentOf(bytes: Uint8Array): string | undefined {
 
 /** Writes all but printable ASCII as escapes that bash, zsh and ksh understand. */
 function escaped(bytes: Uint8Array): string {
-  let quoted = "";
-  for (const byte of bytes) {
-    const plain = byte >= 0x20 && byte < 0x7f && byte !== 0x27 && byte !== 0x5c;
-    quoted += plain ? String.fromCharCode(byte) : `\\x${byte.toString(16).padStart(2, "0")}`;
-  }
+  const quoted = Buffer.from(bytes)
+    .toString("latin1")
+    .replace(/[^ -~]|['\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`);
   return `$'${quoted}'`;
 }

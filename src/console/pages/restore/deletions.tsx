@@ -29,7 +29,7 @@ const patientHref = address(home.href, { source: "deletion", wait: true });
 /** Undefined if the list takes too long, and the request does not ask to wait for it. */
 async function listOf(request: PageRequest): Promise<DeletionList | undefined> {
   const call = new PlainCall(request.call.caller, undefined, request.call);
-  request.exchange().onCancel(() => call.cancel());
+  request.call.onCancel(() => call.cancel());
   const timer = request.query.has("wait") ? undefined : setTimeout(() => call.cancel(), effortMs);
   try {
     return await request.services.undeletes.list(rowsMax, call);
