@@ -10,6 +10,9 @@ import { attempt } from "../../base/attempt";
 import { openLibrary } from "../../storage/libc";
 import { syncsMax } from "../../storage/wal/sync-overlap";
 
+const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
+const purgeDelayMs = memoryBytes < 1024 ** 3 ? "100" : "1000";
+
 /**
  * By default, the runtime lets the heap double until the process has 80 % of its memory limit. The memory that requests
  * may reserve would not fit beside that much garbage.
@@ -28,7 +31,6 @@ export const earlyCollectionSettings = {
  * live heap.
  */
 function heapGrowthSettings(): Record<string, string> {
-  const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || Infinity);
   if (memoryBytes < 16 * 1024 ** 3) return earlyCollectionSettings;
   return {
     BUN_JSC_heapGrowthFunctionThresholdInMB: String(2 ** 31 - 1),
@@ -53,8 +55,9 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   // run more often than by default.
   BUN_JSC_percentCPUPerMBForFullTimer: "0.001",
   // Return freed memory to the system after a second instead of 100 ms. Under load, it is reused within that time.
-  MIMALLOC_PURGE_DELAY: "1000",
-  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "1000",
+  // A small member cannot spare the 30 MB that this costs.
+  MIMALLOC_PURGE_DELAY: purgeDelayMs,
+  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: purgeDelayMs,
   ...heapGrowthSettings(),
 };
 

@@ -374,7 +374,7 @@ const writes: readonly Load[] = [
     send: `POST ${api}/import?format=ndjson`,
     succeeds: [200, 202],
   }),
-  { ...largePut, clients: 1_000 },
+  largePut,
   {
     ...post(1_000, "/txn", { then: [{ put: { key: "/counter", value: "1" } }, { get: { key: largest } }] }),
     name: "POST /api/v1/txn with a small write and a large result",

@@ -98,7 +98,13 @@ export class Scene {
     await until("all jobs have ended", isIdle, jobTimeoutMs);
     const { previews } = await this.rest<{ previews: Preview[] }>("GET", "/previews");
     // A member has three previews at most, so only two stay open for later loads.
-    const kept = await Promise.all([this.#values.get("preview"), this.#values.get("deletion")]);
+    const kept: string[] = [];
+    for (const name of ["preview", "deletion"]) {
+      const id = await this.#values.get(name);
+      // A load's own previews may have replaced it.
+      if (previews.some((one) => one.id === id)) kept.push(id!);
+      else this.#values.delete(name);
+    }
     for (const { id } of previews.filter((one) => !kept.includes(one.id))) {
       // The requests of clients that have left may still use it.
       const close = () => this.rest("DELETE", `/previews/${id}`).then(() => true);
