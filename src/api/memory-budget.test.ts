@@ -123,10 +123,10 @@ test("a wait ends with its client, or is refused after the time limit", async ()
   expect(budget.reservedBytes).toBe(0);
 });
 
-test("only a slow client is disconnected, and only while others wait", () => {
+test("slow clients are disconnected only while others wait, and only above a quarter of the budget", () => {
   const budget = new MemoryBudget(128 * mebibyte);
-  const [trickling, reading] = [connection(true), connection(true)];
-  const all = [connection(true), trickling, reading, connection(false)];
+  const [trickling, bursty, reading] = [connection(true), connection(true), connection(true)];
+  const all = [trickling, bursty, reading, connection(false)];
   for (const one of all) ask(budget, client(1, one), 32);
   const pass = (seconds: number) => {
     for (let i = 0; i < seconds; i++) {
@@ -138,8 +138,10 @@ test("only a slow client is disconnected, and only while others wait", () => {
   };
   expect(pass(100)).toEqual([false, false, false, false]);
   ask(budget, client(1), 32);
-  expect(pass(9)).toEqual([false, false, false, false]);
-  expect(pass(1)).toEqual([true, true, false, false]);
+  bursty.transferredBytes += 4 * mebibyte;
+  expect(pass(10)).toEqual([false, false, false, false]);
+  expect(pass(1)).toEqual([true, false, false, false]);
+  expect(pass(50)).toEqual([true, false, false, false]);
 });
 
 test("transferred memory outlives the request and its connection", async () => {

@@ -10,12 +10,17 @@ import { Problem } from "./http/problem";
 
 /** The upper ends of the size classes, except the last. A request never waits behind those of a larger class. */
 const classBytes = [1024 ** 2, 16 * 1024 ** 2];
-/** While requests wait, a client that holds memory must send or receive at this rate. */
+/** A client that holds memory is slow if it sends and receives less than this. */
 const clientBytesPerSecondMin = 32 * 1024;
-/** How long a client may be slower than that. The shorter time applies if the waiting requests could fill the budget. */
+/** How long a client may be slow while others wait. The shorter time applies if the waiting requests could fill the budget. */
 const slowSecondsMax = 10;
 const crowdedSlowSecondsMax = 3;
 
+/**
+ * Slow clients may keep this share of the budget, and the largest request gets the rest. The kernel's buffers can hide the
+ * progress of a steady download for many seconds, so a client that seems slow is disconnected only if it is in the way.
+ */
+const slowShare = 0.25;
 /** A waiting request holds its connection, and one read from its socket if it has a body. */
 const connectionBytes = 32 * 1024;
 const socketReadBytesMax = 512 * 1024;
@@ -59,6 +64,7 @@ interface Waiter {
 
 interface Progress {
   readonly connection: ClientConnection;
+  heldBytes(): number;
   transferredBytes: number;
   slowSeconds: number;
 }
@@ -141,7 +147,7 @@ export class MemoryBudget {
 
   /** The largest requests run one at a time, and leave a quarter of the budget to the others. */
   #counted(bytes: number): number {
-    return Math.ceil(Math.min(bytes, 0.75 * this.#reserved.capacity));
+    return Math.ceil(Math.min(bytes, (1 - slowShare) * this.#reserved.capacity));
   }
 
   /** One client may fill the queues, but others can then still enter them. */
@@ -169,7 +175,12 @@ export class MemoryBudget {
       },
     };
     if (connection !== undefined && bytes > 0)
-      this.#supervised.set(reservation, { connection, transferredBytes: 0, slowSeconds: 0 });
+      this.#supervised.set(reservation, {
+        connection,
+        heldBytes: () => heldBytes,
+        transferredBytes: 0,
+        slowSeconds: 0,
+      });
     return reservation;
   }
 
@@ -217,12 +228,20 @@ export class MemoryBudget {
 
   #disconnectSlowClients(): void {
     const secondsMax = this.#demandBytes > this.#reserved.capacity ? crowdedSlowSecondsMax : slowSecondsMax;
+    const slow: Progress[] = [];
     for (const progress of this.#supervised.values()) {
       const { waitsForClient, transferredBytes } = progress.connection;
       const isSlow = waitsForClient && transferredBytes - progress.transferredBytes < clientBytesPerSecondMin;
       progress.transferredBytes = transferredBytes;
       progress.slowSeconds = isSlow ? progress.slowSeconds + 1 : 0;
-      if (progress.slowSeconds >= secondsMax) progress.connection.close();
+      if (isSlow) slow.push(progress);
+    }
+    // Those that made progress most recently may stay.
+    let keptBytes = 0;
+    for (const { connection, heldBytes, slowSeconds } of slow.sort((a, b) => a.slowSeconds - b.slowSeconds)) {
+      if (slowSeconds < secondsMax) continue;
+      keptBytes += heldBytes();
+      if (keptBytes > slowShare * this.#reserved.capacity) connection.close();
     }
   }
 }

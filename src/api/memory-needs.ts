@@ -8,13 +8,14 @@ import {
 import { MemoryBudget } from "./memory-budget";
 
 export const mediumRequestBytes = 1024 ** 2;
-const largeRequestBytes = 16 * 1024 ** 2;
+export const largeRequestBytes = 16 * 1024 ** 2;
 const bulkRequestBytes = 128 * 1024 ** 2;
 
 const bytesBySize = {
   /** The result has a fixed size of a few kilobytes. */
   small: 0,
-  /** The result grows with the configuration, such as the number of members, jobs or backups. */
+  /** The result grows with the configuration, such as the number of members or jobs. Diagnosis belongs here: without a
+   * quorum, the queue of large requests is full of lists that wait for a leader. */
   medium: mediumRequestBytes,
   /** The request holds a few of the largest values, a page of a list, or the current part of a stream. */
   large: largeRequestBytes,
@@ -48,3 +49,6 @@ export const requestMemory = new MemoryBudget(requestMemoryBytesMax, {
  * job. They wait without a time limit, because an open stream cannot be refused.
  */
 export const eventMemory = new MemoryBudget(eventMemoryBytesMax);
+
+/** The same for the large responses of gRPC and gateway watches, which must not wait for REST's slow clients. */
+export const rpcEventMemory = new MemoryBudget(eventMemoryBytesMax);

@@ -6,7 +6,7 @@ import { waitIn } from "../base/trace";
 import type { Call } from "./call";
 import { Gate } from "./gate";
 
-/** A start occupies its slot until the next timers run. The memory budget limits how many wait. */
+/** A start occupies its slot until the end of the turn. The memory budget limits how many wait. */
 const slots = new Gate(4, Infinity, true);
 
 export function pacedStart({
@@ -17,7 +17,7 @@ export function pacedStart({
   const { promise, resolve } = Promise.withResolvers<void>();
   const start = (): Promise<void> => {
     resolve();
-    return Bun.sleep(1);
+    return new Promise((next) => setImmediate(next));
   };
   void slots.pass(start, { caller, remote, canceled: false, onCancel() {} });
   return waitIn("queue", { trace }, promise);

@@ -23,7 +23,7 @@ export interface RpcCore {
   readonly deadlines: Deadlines;
   /** When there is no leader, this cancels the streams that were opened with the `hasleader` header. */
   readonly leaderWatch: LeaderWatch;
-  /** Received requests that are incomplete or wait for their handler. Shared by address, because logins come later. */
+  /** Requests that are incomplete, wait for their handler, or are large and unanswered. Shared by address, because logins come later. */
   readonly requests: ByteBudget;
   /** Responses that clients have not read yet. */
   readonly responses: ByteBudget;

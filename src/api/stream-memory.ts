@@ -1,4 +1,4 @@
-/** Reserves memory for each message of a `PullStream`, from when it is queued until its consumer has written it. */
+/** Reserves memory for each message of a stream, from when it is queued until it has been written. */
 import type { Holder, MemoryBudget, Reservation } from "./memory-budget";
 
 /** A message is held as protobuf, as objects, as JSON and in the socket's buffer. */
@@ -20,6 +20,11 @@ export class StreamMemory {
     private readonly budget: MemoryBudget,
     private readonly holder: Holder,
   ) {}
+
+  /** Whether the stream has waited, and has not yet used the memory that it got. */
+  get isGranted(): boolean {
+    return this.#granted !== undefined;
+  }
 
   /** Whether a message of `bytes` may be queued now. If not, it may once {@link waiting} has resolved. */
   admits(bytes: number): boolean {

@@ -99,10 +99,14 @@ export function memoryLimitsOf(memoryBytes: number) {
      * built, and to all responses that clients have not read yet (`byte-budget.ts`).
      */
     unreadRangeBytesMax: quarterBytes,
+    /** Received gRPC requests that have not been answered. Processing one takes several times its size. */
+    grpcRequestBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
+    /** The same for the JSON gateway, which also decodes base64. */
+    gatewayRequestBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 16)),
     watchersBytesMax: Math.floor(memoryBytes / 4),
     /** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
     requestMemoryBytesMax: quarterBytes,
-    /** The same for the events that REST watches are sending. */
+    /** The same for the events that REST watches are sending, and again for those of the other APIs. */
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
@@ -117,6 +121,8 @@ export const {
   loneRangeBytesMax,
   builtTxnBytesMax,
   unreadRangeBytesMax,
+  grpcRequestBytesMax,
+  gatewayRequestBytesMax,
   watchersBytesMax,
   requestMemoryBytesMax,
   eventMemoryBytesMax,

@@ -1,4 +1,5 @@
 /** Writes keys and values as a file that the import reads back unchanged. */
+import { largeRequestBytes } from "../../api/memory-needs";
 import { pacer } from "../../api/pacer";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { type Answer, jsonText } from "../../api/http/answer";
@@ -41,6 +42,11 @@ async function layoutOf(format: ExportFormat, revision: number): Promise<Layout>
       };
     }
   }
+}
+
+/** The memory of an export. With a search, it also holds the names of the matching keys. */
+export function exportMemoryBytes(hasSearch: boolean): number {
+  return (hasSearch ? 2 : 1) * largeRequestBytes;
 }
 
 /** Streams the export file. An interrupted download lacks the closing line, so an import can detect it. */

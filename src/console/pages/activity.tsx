@@ -157,7 +157,7 @@ export async function slowRequestsOf({ services, call }: PageRequest, member: st
 
 export const activity: Page = {
   path: "/activity",
-  memory: "large",
+  memory: "medium",
   section: "activity",
   permission: "user",
   live: true,

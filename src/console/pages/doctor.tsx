@@ -48,7 +48,7 @@ function columnsOf(mayOpen: (href: string) => boolean): Column<Finding>[] {
 
 export const doctor: Page = {
   path: "/doctor",
-  memory: "large",
+  memory: "medium",
   section: "doctor",
   permission: "user",
   async render(request) {

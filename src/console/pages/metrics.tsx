@@ -16,7 +16,7 @@ import { spanOf, written } from "../../base/text/format";
 
 export const metrics: Page = {
   path: "/metrics",
-  memory: "large",
+  memory: "medium",
   section: "metrics",
   permission: "user",
   live: true,

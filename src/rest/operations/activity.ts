@@ -215,7 +215,7 @@ export const getActivity = operation({
   id: "getActivity",
   method: "GET",
   path: "/activity",
-  memory: "large",
+  memory: "medium",
   summary: "Get client activity",
   description:
     "Returns requests by method, client, prefix and key, and errors by cause and client. Also lists " +

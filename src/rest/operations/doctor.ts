@@ -27,7 +27,7 @@ export const getDoctor = operation({
   id: "getDoctor",
   method: "GET",
   path: "/doctor",
-  memory: "large",
+  memory: "medium",
   summary: "Run diagnostic checks",
   description:
     "Runs the same cluster checks as keelson doctor. The checks take up to 4 s and do not require a " +

@@ -5,7 +5,7 @@ import { basePath } from "../../api/paths";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { keysAt } from "../../bulk/comparison";
-import { exportAnswer } from "../../bulk/files/export-file";
+import { exportAnswer, exportMemoryBytes } from "../../bulk/files/export-file";
 import {
   exportFormats,
   formatChoices,
@@ -229,7 +229,7 @@ export const importExportOperations = [
     id: "exportKeys",
     method: "GET",
     path: "/export",
-    memory: ({ query }) => (query.search === undefined ? "large" : "bulk"),
+    memory: ({ query }) => exportMemoryBytes(query.search !== undefined),
     summary: "Export keys to a file",
     description:
       "Streams the keys and values at a single revision. Every format preserves binary data and can be " +

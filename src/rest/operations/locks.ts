@@ -109,7 +109,7 @@ export const lockOperations = [
     id: "getLock",
     method: "GET",
     path: "/locks/{name}",
-    memory: "medium",
+    memory: "small",
     summary: "Get the holder and waiters of a lock",
     description:
       "As in etcd, the holder is the oldest key with the prefix `{name}/`, even if no lock request has " +

@@ -55,7 +55,7 @@ export const getSeries = operation({
   id: "getSeries",
   method: "GET",
   path: "/series",
-  memory: "large",
+  memory: "medium",
   summary: "Get metric history",
   description:
     `Returns up to ${pointsMax} data points per member and metric. Rates are averaged over each ` +

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { ByteBudget, unreadResponses } from "../../base/byte-budget";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import { requestBytesMaxDefault, unreadRangeBytesMax } from "../../base/limits";
+import { requestBytesMaxDefault, unreadRangeBytesMax, gatewayRequestBytesMax } from "../../base/limits";
 import type { Logger } from "../../base/log";
 import { Deadlines } from "../../api/deadlines";
 import { Admission } from "../../api/admission";
@@ -13,8 +13,6 @@ import { bodyBytesMax, type GatewayCore, writeError } from "./call";
 import { StreamGatewayCall } from "./stream";
 import { UnaryGatewayCall } from "./unary";
 
-/** Limits the total size of all requests that are still arriving or waiting for a handler. */
-const bufferedBytesMax = 128 * 1024 * 1024;
 /** Default for {@link GatewayOptions.answerBytesMax}: half of the limit for all protocols. */
 const answerBytesMaxDefault = Math.floor(unreadRangeBytesMax / 2);
 
@@ -78,7 +76,7 @@ export function createGateway(options: GatewayOptions): Gateway {
     deadlines: new Deadlines(),
     calls: new Set(),
     leaderWatch: new LeaderWatch(admission.member),
-    requests: new ByteBudget(bufferedBytesMax),
+    requests: new ByteBudget(gatewayRequestBytesMax),
     responses: new ByteBudget(options.answerBytesMax ?? answerBytesMaxDefault, unreadResponses),
   };
   const leaderCheck = setInterval(() => core.leaderWatch.check(), options.electionTimeoutMs ?? 1000);

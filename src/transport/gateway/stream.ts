@@ -5,6 +5,7 @@
 import { create, type DescMessage, type Message, type MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, type StoreError } from "../../base/errors";
 import type { Answer, ServerStream } from "../../api/call";
+import { WatchTurns } from "../../api/watch-turns";
 import type { BoundMethod } from "../../api/methods";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { bytesIn, jsonPieces, jsonText } from "./answer-json";
@@ -85,6 +86,7 @@ class RequestQueue<Item> implements AsyncIterable<Item> {
 
 export class StreamGatewayCall extends GatewayCall implements ServerStream<DescMessage, DescMessage> {
   declare readonly bound: Extract<BoundMethod, { kind: "stream" }>;
+  readonly #turns = new WatchTurns(this);
   readonly isGateway = true;
   readonly #queue = new RequestQueue<Message>(() => this.#resume());
   /** Responses that are queued behind the large response that is currently being written. */
@@ -124,7 +126,17 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
     return false;
   }
 
+  protected override release(): void {
+    super.release();
+    this.#turns.close();
+  }
+
+  hasMemoryFor(bytes: number): boolean {
+    return this.over || this.#turns.admits(bytes);
+  }
+
   async drained(): Promise<void> {
+    if (this.#turns.waiting !== undefined) await this.#turns.waiting;
     while (!this.over) {
       if (this.#writing !== undefined) await this.#writing;
       else if (this.response.writableNeedDrain && !this.response.destroyed) await whenWritable(this.response);
@@ -133,6 +145,7 @@ export class StreamGatewayCall extends GatewayCall implements ServerStream<DescM
   }
 
   waitsForClient(): boolean {
+    if (this.#turns.waiting !== undefined) return true;
     return this.response.writableNeedDrain || this.response.socket?.writableNeedDrain === true;
   }
 

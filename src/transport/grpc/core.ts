@@ -4,13 +4,12 @@ import type { GrpcObserver } from "../../api/observer";
 import type { RpcCore } from "../../api/rpc-call";
 import { LeaderWatch } from "../../api/leader-watch";
 import { ByteBudget } from "../../base/byte-budget";
+import { grpcRequestBytesMax } from "../../base/limits";
 import { OutputBudget } from "../../proto/http2/output";
 import { Deadlines } from "../../api/deadlines";
 import { Gzip } from "./gzip";
 import type { Settings } from "./options";
 
-/** Like `connectionBufferedBytesMax` in the settings, but for all connections together. */
-const bufferedBytesMax = 256 * 1024 ** 2;
 /** A threshold for the unsent bytes in all sockets together. Above it, each connection may buffer much less output. */
 const responseBytesInFlightMax = 64 * 1024 ** 2;
 
@@ -21,7 +20,7 @@ export class ServerCore implements RpcCore {
   readonly budget = new OutputBudget(responseBytesInFlightMax);
   readonly gzip = new Gzip();
   readonly leaderWatch: LeaderWatch;
-  readonly requests = new ByteBudget(bufferedBytesMax);
+  readonly requests = new ByteBudget(grpcRequestBytesMax);
   readonly responses: ByteBudget;
   stopping = false;
 

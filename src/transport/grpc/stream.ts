@@ -3,6 +3,7 @@ import type { DescMessage, MessageShape } from "@bufbuild/protobuf";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
 import { KV, Watch } from "../../proto/gen/etcd/rpc_pb";
 import type { Answer, ServerStream, StreamHandler } from "../../api/call";
+import { WatchTurns } from "../../api/watch-turns";
 import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 
@@ -29,6 +30,7 @@ type Done = IteratorResult<Request, undefined>;
 const ended: Done = { done: true, value: undefined };
 
 export class StreamCall extends GrpcCall implements ServerStream<DescMessage, DescMessage> {
+  readonly #turns = new WatchTurns(this);
   onlyRequest: Request | undefined;
   #started = false;
   /**
@@ -152,6 +154,7 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
   }
 
   waitsForClient(): boolean {
+    if (this.#turns.waiting !== undefined) return true;
     const {
       stream,
       connection: { session },
@@ -179,7 +182,17 @@ export class StreamCall extends GrpcCall implements ServerStream<DescMessage, De
     }
   }
 
+  protected override release(endedAtMs: number): void {
+    super.release(endedAtMs);
+    this.#turns.close();
+  }
+
+  hasMemoryFor(bytes: number): boolean {
+    return this.over || this.#turns.admits(bytes);
+  }
+
   async drained(): Promise<void> {
+    if (this.#turns.waiting !== undefined) await this.#turns.waiting;
     await this.#compressing;
     if (this.over || !this.stream.waiting) return;
     await new Promise<void>((resolve) => this.#drainWaiters.push(resolve));

@@ -4,6 +4,7 @@
  */
 import type { DescMessage, Message } from "@bufbuild/protobuf";
 import { assert } from "../../base/assert";
+import { clientOf } from "../../base/byte-budget";
 import { GrpcCode, StoreError } from "../../base/errors";
 import { EncodedMessage } from "../../proto/encoded-message";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
@@ -13,12 +14,16 @@ import { decodeRequest, encodeAnswer, type Encoded, GrpcCall } from "./call";
 import { FrameReader, messageEnd, compressedFlag, prefixBytes } from "./frames";
 import type { HandledCall } from "../../api/observer";
 
+/** Smaller requests are not counted once they have arrived, so that ordinary writes cost nothing more. */
+const countedRequestBytesMin = 32 * 1024;
+
 export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
   request: Message | undefined;
   requestBytes = 0;
   answer: Answer<DescMessage> | undefined;
   answerBytes = 0;
   #taken = false;
+  #releaseRequest: (() => void) | undefined;
   /** Set if the response is sent in parts. `waitedMs` is the total time spent waiting for the client to read. */
   #parts: { readonly releaseMemory: () => void; waitedMs: number } | undefined;
 
@@ -119,6 +124,7 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
 
   protected override release(endedAtMs: number): void {
     super.release(endedAtMs);
+    this.#releaseRequest?.();
     this.#parts?.releaseMemory();
   }
 
@@ -142,6 +148,9 @@ export class UnaryCall extends GrpcCall implements HandledCall, PartSender {
   #dispatch(message: Uint8Array): void {
     this.core.observer.received?.(this.row, message.length);
     this.requestBytes = message.length;
+    // A write stays in memory until it is applied. Counting it makes further large requests fail while they arrive.
+    if (message.length >= countedRequestBytesMin)
+      this.#releaseRequest = this.core.requests.hold(clientOf("", this.remote), message.length);
     const request = decodeRequest(this.method.input, message, "error unmarshalling request");
     this.request = request;
     const settled = this.core.admission.settle(this.head);

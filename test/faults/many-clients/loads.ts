@@ -155,6 +155,17 @@ const restReads: readonly Load[] = [
     reads: () => occurrences('"last":true', 1),
   },
   stalled(get(400, `${api}/watch?key=/versions&prev=true&revision={versions}`)),
+  {
+    name: "100 watchers of the gateway resume",
+    send: "POST /v3/watch",
+    clients: 100,
+    body: ({ revisions }) =>
+      json({
+        create_request: { key: btoa("/feed/"), range_end: btoa("/feed0"), start_revision: revisions.feed },
+      }),
+    reads: () => occurrences('"mod_revision"', feedEvents),
+    servesAll: true,
+  },
   { ...deletions, waitsForAll: true },
   value,
   valueAsJson,
@@ -348,7 +359,8 @@ const writes: readonly Load[] = [
       },
     }),
   ),
-  slow(starts(submit(40, "/backups/open", () => ({ from: "{backups}" })))),
+  // The form shows that too many previews are open.
+  { ...slow(starts(submit(40, "/backups/open", () => ({ from: "{backups}" })))), loses: 422 },
   slow(starts(submit(8, "/backups/verify", () => ({ from: "{backups}" })))),
   slow(starts({ send: `POST ${api}/backups/previews?destination={backups}`, clients: 40 })),
   ...[
@@ -375,6 +387,14 @@ const writes: readonly Load[] = [
     succeeds: [200, 202],
   }),
   largePut,
+  {
+    send: "POST /v3/kv/put",
+    clients: 300,
+    body: () => json({ key: btoa("/written"), value: btoa(document(1_000_000)) }),
+    // As in etcd, the gateway sends no Retry-After.
+    loses: 429,
+    waitsForAll: true,
+  },
   {
     ...post(1_000, "/txn", { then: [{ put: { key: "/counter", value: "1" } }, { get: { key: largest } }] }),
     name: "POST /api/v1/txn with a small write and a large result",

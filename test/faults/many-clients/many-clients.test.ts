@@ -1,6 +1,8 @@
 /** Floods a member that has 512 MiB with each REST operation, console page and action that can be large. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { join } from "node:path";
+import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
+import { GrpcClient } from "../../tools/grpc-client";
 import { isFullLevel } from "../../tools/level";
 import { scratchDir, type Server } from "../../tools/server";
 import { entries, entryOf } from "./entries";
@@ -60,5 +62,16 @@ test("the runtime reports the limit of the cgroup", () => {
 
 declare(plain.map(plainLoadOf));
 declare(loads);
+test("large puts over gRPC succeed or are refused", async () => {
+  const { url } = await member.running();
+  const put = { key: Buffer.from("/written"), value: Buffer.alloc(1_000_000, "v") };
+  const clients = Array.from({ length: 300 }, () => new GrpcClient(url));
+  const outcomes = await Promise.all(
+    clients.map((client) => client.call(KV.method.put, put, { timeoutMs: 120_000 }).then(() => "ok", String)),
+  );
+  for (const client of clients) client.close();
+  expect(outcomes).toContain("ok");
+  expect(outcomes.filter((outcome) => !/^ok$|too many requests/.test(outcome))).toEqual([]);
+});
 test("all kinds of loads at once", () => check("all kinds of loads at once", ...mixedLoads));
 declare(lastLoads);

@@ -2,7 +2,7 @@
 /** Downloads keys and values as a file. */
 import { utf8Text } from "../../../base/bytes";
 import { plural } from "../../../base/text/format";
-import { exportAnswer } from "../../../bulk/files/export-file";
+import { exportAnswer, exportMemoryBytes } from "../../../bulk/files/export-file";
 import { exportFormats } from "../../../bulk/files/formats";
 import { coversSecrets } from "../../../bulk/store";
 import type { Answer } from "../../../api/http/answer";
@@ -20,7 +20,7 @@ import { selectionOf, selectionQuery, selectionText } from "./selection";
 
 export const exportKeys: Page = {
   path: "/keys/export",
-  memory: (query) => (query.has("format") && selectionOf(query).search !== undefined ? "bulk" : "large"),
+  memory: (query) => exportMemoryBytes(selectionOf(query).search !== undefined),
   ...forReaders,
   allows: readsSelection,
   audited: true,
