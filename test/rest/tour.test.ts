@@ -66,6 +66,12 @@ test.each(pages)("each command of %s prints its documented output", async (page)
   expect(undocumentedOutputs(all, ran.stdout)).toEqual([]);
 });
 
+test.each(["nightly-job", "scheduler"])("a script that is refused the lock %s does not continue", (name) => {
+  const { text } = markedBlocks("web/docs/rest.md").find((block) => block.text.includes(`/locks/${name}`))!;
+  const stubs = "curl() { return 22; }; sleep() { exit; }; jq() { echo continued >&2; }";
+  expect(shell(`${stubs}\n${text}`).stderr).toBe("");
+});
+
 const settled = { waiting: [], shrinking: false, voters: 4, size: 3, stale: false };
 
 test.each([

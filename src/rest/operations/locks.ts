@@ -1,4 +1,5 @@
 /** Operations on one lock: acquire, get and release. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { create } from "@bufbuild/protobuf";
 import { Type } from "@sinclair/typebox";
 import { decodeAnswer } from "../../api/call";
@@ -7,7 +8,7 @@ import { byteField, optionalBytes } from "../../api/http/byte-fields";
 import { Problem, problemOf } from "../../api/http/problem";
 import { keyOfPath } from "../../api/http/raw-target";
 import { rulesOf } from "../../api/methods";
-import { afterEffect, isRefusal } from "../../base/errors";
+import { afterEffect, isRefusal, refuse } from "../../base/errors";
 import { hex16 } from "../../base/ids";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { Lock } from "../../proto/gen/etcd/lock_pb";
@@ -18,6 +19,7 @@ import {
   Lease,
   LeaseRevokeRequestSchema,
 } from "../../proto/gen/etcd/rpc_pb";
+import { LeftQueueError } from "../../service/locks/acquisition";
 import { type Contender, lockValueBytesMax } from "../../service/locks/contender";
 import { isPlaceKey, placeKey, queuePrefix } from "../../service/locks/queue";
 import type { ApiServices } from "../../service/services";
@@ -32,6 +34,8 @@ import { grant, leaseId, ttlField } from "./leases";
 const waitField = secondsField("waitSeconds", "How long to wait if the lock is held. Default 0.", 0, 300);
 /** A response lists at most this many of a lock's keys. */
 const contendersMax = 1_000;
+/** Turns of the event loop in which a close that has already arrived is noticed. HTTP/1.1 needs three. */
+const closeTurns = 5;
 const newKeyFix = "If this was a retry, send the request again with a new Idempotency-Key.";
 
 const lockName = {
@@ -208,6 +212,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
     );
   if (body.ttl !== undefined && body.lease !== undefined)
     throw new Problem("bad-body", "Specify either ttl or lease, not both.");
+  await requireConnected(request);
   const ownsLease = body.lease === undefined;
   const lease = ownsLease
     ? (await grant(request, services, ttlField.read(body.ttl ?? 60))).ID
@@ -217,9 +222,12 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
   const result = await services.lock
     .acquire({ name, lease, ownsLease, value, waitMs }, services.lease, call)
     .catch((error: unknown) => {
-      // A retry gets the lease of the first attempt, even if that lease is gone.
-      throw mayBeRetry && ownsLease && isRefusal(error, "leaseNotFound")
-        ? problemOf(error, { fix: newKeyFix })
+      // The same Idempotency-Key would return the lease and the place of the first attempt, which are gone.
+      const again = `Send the request again${mayBeRetry ? " with a new Idempotency-Key" : ""}.`;
+      if (ownsLease && isRefusal(error, "leaseNotFound"))
+        throw problemOf(error, { fix: `The request's lease has expired or was revoked. ${again}` });
+      throw error instanceof LeftQueueError
+        ? problemOf(error, { fix: `The request has left the queue. ${again}` })
         : error;
     });
   if (result.kind === "timed-out") throw locked(name, result.holder);
@@ -234,6 +242,12 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
     fencingRevision: result.createRevision,
     revision: result.revision,
   });
+}
+
+/** A member that was paused reads requests whose clients have given up. These must not write. */
+async function requireConnected(request: RestRequest<unknown, unknown, LockBody>): Promise<void> {
+  for (let turn = 0; turn < closeTurns; turn++) await nextTurn();
+  if (request.call().canceled) throw refuse("canceled", true);
 }
 
 function locked(name: Uint8Array, holder: KeyValue): Problem {

@@ -62,6 +62,8 @@ interface Place extends QueueEntry {
 /** A waiter whose read of the queue fails in one of these ways keeps its place, and reads again. */
 const transientRefusals = ["overloaded", "noLeader", "leaderChanged", "timeout"] as const;
 const retryMs = 250;
+/** A shutdown cancels the requests that wait. */
+const interruptionCodes: ReadonlySet<GrpcCode> = new Set([GrpcCode.unavailable, GrpcCode.canceled]);
 
 function stillQueued(): StoreError {
   return new StoreError(
@@ -71,6 +73,13 @@ function stillQueued(): StoreError {
   );
 }
 
+/** The request was interrupted, and its key is known to be gone. */
+export class LeftQueueError extends StoreError {
+  constructor({ code, message, refusal }: StoreError) {
+    super(code, message, true, refusal);
+  }
+}
+
 export class Acquisition {
   readonly #key: Uint8Array;
   readonly #prefix: Uint8Array;
@@ -78,6 +87,8 @@ export class Acquisition {
   #timedOut: AcquireResult | undefined;
   /** True if the request did not acquire the lock, but may have left its key in the queue. */
   #mayBeQueued = false;
+  /** True if the request has deleted its key. False if it has left the key to a later request. */
+  #hasLeft = false;
 
   /** @param outer Is canceled when the wait times out. */
   constructor(
@@ -98,6 +109,8 @@ export class Acquisition {
         this.#acquireOrUndo(call, lifeline),
       );
     } catch (error) {
+      if (this.#hasLeft && error instanceof StoreError && interruptionCodes.has(error.code))
+        throw new LeftQueueError(error);
       throw this.#mayBeQueued && !isRefusal(error, "leaseNotFound") ? afterEffect(error) : error;
     }
     if (result.kind === "timed-out" && this.#mayBeQueued) throw stillQueued();
@@ -222,13 +235,16 @@ export class Acquisition {
     // No other request uses this lease. Revoking it also deletes a key whose write had an unknown outcome.
     if (ownsLease && !mayBeRetry) {
       const revoked = this.leases.leaseRevoke(create(LeaseRevokeRequestSchema, { ID: lease }), call);
-      return (await succeeds(revoked)) || place === undefined;
+      this.#hasLeft = await succeeds(revoked);
+      return this.#hasLeft || place === undefined;
     }
     // A retry needs the lease, because it gets the same one.
     if (place === undefined) return true;
     // Another request may have told the client that it holds the lock.
     if (place.holder === undefined && (mayBeRetry || !place.isNew)) return false;
-    if (!(await succeeds(leave(this.kv, place, call)))) return false;
+    const left = leave(this.kv, place, call);
+    if (!(await succeeds(left))) return false;
+    this.#hasLeft = (await left).succeeded;
     if (ownsLease) await this.leases.discard(lease);
     return true;
   }
