@@ -49,7 +49,7 @@ export async function planImport(
   }));
   try {
     const plan = await planWrites(access, wanted, overwrite, { shownMax: listedMax, unchangedSince });
-    return { ...about, count: keys.length, plan };
+    return { ...about, count: keys.length + about.locks, plan };
   } finally {
     keys.records.clear();
   }

@@ -3,6 +3,7 @@ import { pacer } from "../api/pacer";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../base/bytes";
 import { protectedAmong, sizeOf, type Write, type WriteList } from "../service/kv/batches";
 import { revertOf } from "../service/restore/revert";
+import { isLockKey } from "../state/restore/lock-rule";
 import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
 import { UniqueKeys } from "./packed-keys";
@@ -18,12 +19,17 @@ export interface CopyOptions {
   readonly overwrite: boolean;
 }
 
+export interface CopyPlan extends WritePlan {
+  /** The number of keys that are skipped because a copy would block a lock, and a rename would release it. */
+  readonly locks: number;
+}
+
 /** Returns a Problem if the destination is not usable. */
 export async function planCopy(
   access: ServiceAccess,
   selection: Selection,
   { to, renames, overwrite }: CopyOptions,
-): Promise<WritePlan | Problem> {
+): Promise<CopyPlan | Problem> {
   const { prefix } = selection;
   if (to.length === 0) return new Problem("bad-body", "The destination must not be empty.");
   if (Buffer.compare(to, prefix) === 0)
@@ -34,8 +40,13 @@ export async function planCopy(
   // because the result would depend on the order of the writes.
   const names = renames ? new UniqueKeys(2 * selectedKeysMax) : undefined;
   let overlaps = false;
+  let locks = 0;
   async function* wanted() {
     for await (const { key, value, lease, modRevision } of selectedKeys(access, selection, revision)) {
+      if (lease !== 0n && isLockKey(toBinaryString(key), lease)) {
+        locks++;
+        continue;
+      }
       const copy = { key: Buffer.concat([to, key.subarray(prefix.length)]), value };
       if (names === undefined) yield copy;
       else {
@@ -50,7 +61,7 @@ export async function planCopy(
   }
   const plan = await planWrites(access, wanted(), overwrite).finally(() => names?.list.records.clear());
   return !overlaps
-    ? plan
+    ? { ...plan, locks }
     : new Problem("unprocessable", "The source and destination keys overlap.", {
         fix: "Rename to a temporary prefix first.",
       });

@@ -171,6 +171,16 @@ test("a rename is one revision, keeps leases, and rejects overlapping source and
   expect(await below("n/")).toEqual({ ab: "3", c: "1", "n/a": "2" });
 });
 
+test.each(["copy", "rename"])("the preview of a %s says that it skips the key of a lock", async (verb) => {
+  const lease = await grant();
+  await put({ [`held-${verb}/job/${lease.toString(16)}`]: "", [`held-${verb}/data`]: "1" }, lease);
+  const form = await visitor.get(`/ui/keys/${verb}?prefix=held-${verb}/`);
+  const preview = await send(form, `/keys/${verb}/preview`, { to: `free-${verb}/` });
+  expect(preview.text).toContain("Skipped: 1 key that may belong to a lock");
+  await send(preview, "/keys/write");
+  expect(await below(`free-${verb}/`)).toEqual({ data: "1" });
+});
+
 test("invalid input stays in its field, pasted revisions parse, and stepping follows the prefix's changes", async () => {
   for (const [path, name] of [
     ["/ui/keys", "at"],
@@ -561,7 +571,7 @@ test("hostile keys are escaped, axe finds no serious violations, and no page scr
 
 test("users see and are offered only what their roles permit", async () => {
   const [from, lease] = [revision(), await grant()];
-  await put({ "mine/needle": "1" });
+  await put({ "mine/needle": "1", "private/needle": "1" });
   await put({ [`private/needle/${lease.toString(16)}`]: "1" }, lease);
   for (const prefix of ["private/", "mine/", "mine/unused/"]) await server.ask("PUT", `/protected/${prefix}`);
   await enableUsers(client, { reader: [Permission.READ, "mine/"], writer: [Permission.READWRITE, "mine/"] });

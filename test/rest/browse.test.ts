@@ -185,6 +185,8 @@ test("leases and locks are listed, and a user sees and changes only permitted ke
     expect(text).toContain("mine/");
     expect(text).not.toContain("private/");
   }
+  // A copy skips the key of the lock.
+  await fetch(`${server.url}/api/v1/kv/mine/data`, { method: "PUT", headers, body: "x" });
   const before = revision();
   for (const [prefix, to] of [
     ["mine/", "private/"],

@@ -1,5 +1,7 @@
 /** REST's locks on a cluster: the lease of a waiter, retries, values, and who is shown as the holder. */
 import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { refuse } from "../../src/base/errors";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Etcdctl } from "../tools/etcdctl";
@@ -109,6 +111,7 @@ describe("the lease of a waiter", () => {
     const revoked = acquire("ended", { waitSeconds: 30 });
     await follower.ask("DELETE", `/leases/${(await waiters("ended", 1))[0]!.lease}`);
     expect(await revoked).toMatchObject({ status: 404, outcome: "not-applied" });
+    expect((await revoked).fix).toEndWith("Send the request again.");
     const removed = acquire("ended", { lease: await grant(), waitSeconds: 30 });
     await release("ended", (await waiters("ended", 1))[0]!);
     expect(await removed).toMatchObject({ status: 409, title: "Conflict", outcome: "not-applied" });
@@ -128,6 +131,70 @@ test("a waiter keeps its place if a read of the queue or a renewal fails", async
   reads.mockRestore();
   await release("busy", holder);
   expect((await waiting).status).toBe(200);
+});
+
+test("a request whose connection is already closed writes nothing", async () => {
+  const lease = await grant();
+  const { state } = leader.server.member;
+  const before = state.revision;
+  const { host, hostname, port } = new URL(leader.url);
+  const body = JSON.stringify({ lease });
+  const socket = connect(Number(port), hostname);
+  await once(socket, "connect");
+  // The member runs in this process, so it is paused until both the request and the close have arrived.
+  socket.write(
+    `POST /api/v1/locks/late HTTP/1.1\r\nHost: ${host}\r\nContent-Type: application/json\r\n` +
+      `Idempotency-Key: late\r\nContent-Length: ${body.length}\r\n\r\n${body}`,
+  );
+  socket.destroy();
+  await Bun.sleep(300);
+  expect(state.revision).toBe(before);
+});
+
+test("a waiter whose member shuts down is told that it has left the queue", async () => {
+  const stopping = await RestHarness.start();
+  await acquire("stopped", {}, {}, stopping);
+  const { state } = stopping.server.member;
+  const before = state.revision;
+  const waiting = [retry("stopped"), {}].map((sent) =>
+    acquire("stopped", { waitSeconds: 30 }, sent, stopping),
+  );
+  await until("both requests wait", () => state.revision >= before + 3);
+  await Bun.sleep(100);
+  await stopping.stop();
+  expect(await Promise.all(waiting)).toMatchObject([
+    { status: 503, outcome: "not-applied", fix: expect.stringContaining("new Idempotency-Key") },
+    { status: 503, outcome: "not-applied" },
+  ]);
+});
+
+describe("the key of a held lock", () => {
+  const keysUnder = async (prefix: string) =>
+    (await get<{ keys: { key: string }[] }>(`/keys?prefix=${prefix}`)).keys.map(({ key }) => key);
+  async function fill(prefix: string) {
+    await follower.ask("PUT", `/kv/${prefix}data?ttl=600`, { body: "x" });
+    return acquire(`${prefix}job`);
+  }
+
+  test.each(["copy", "rename"])("is skipped by %s", async (verb) => {
+    const { key } = await fill(`${verb}/`);
+    const result = await post(`/keys/${verb}`, { prefix: `${verb}/`, to: `${verb}-to/` });
+    expect(result).toMatchObject({ written: "1", skipped: "1", locks: "1" });
+    expect(await keysUnder(`${verb}-to/`)).toEqual([`${verb}-to/data`]);
+    expect((await queue(`${verb}/job`)).holder).toMatchObject({ key });
+  });
+
+  test.each(["ndjson", "json", "yaml", "etcdctl"])("is not imported from %s", async (format) => {
+    await fill(`${format}/`);
+    const body =
+      format === "etcdctl"
+        ? (await (await Etcdctl.for(leader.url)).run(["get", "--prefix", "etcdctl/", "-w", "json"])).stdout
+        : await (await fetch(`${follower.url}/api/v1/export?prefix=${format}/&format=${format}`)).text();
+    const { json } = await follower.ask("POST", "/import?prefix=new/&dryRun", { body });
+    expect(json).toMatchObject({ added: 1, locks: format === "yaml" ? 0 : 1 });
+    expect(format === "yaml" ? body : JSON.stringify(json)).toContain("may belong to a lock");
+    expect(JSON.stringify(json)).not.toContain("declares");
+  });
 });
 
 describe("retries", () => {
@@ -271,6 +338,8 @@ describe("values", () => {
       await release("mixed", first);
       await observer!.until((text) => text.includes("ctl-2"));
       expect((await queue("mixed")).holder).toMatchObject({ value: "ctl-2" });
+      // etcdctl does not resign if it is interrupted just before it prints its value.
+      await candidate!.until((text) => text.includes("ctl-2"));
       await candidate!.interrupt();
       const printed = await observer!.until((text) => text.includes("rest-3"));
       expect(printed.match(/^\w+-\d$/gm)).toEqual(["rest-1", "ctl-2", "rest-3"]);

@@ -22,12 +22,14 @@ async function fill(keys: Record<string, string>): Promise<void> {
   await Promise.all(Object.entries(keys).map(([key, value]) => put(client, key, value)));
 }
 
+let shown: Parameters<Session["show"]>[0];
+
 /** Resolves with the error, if any. */
 async function run(command: string, compacts?: "at once" | "after a write"): Promise<string | void> {
   const words = [...command.split(" "), "--prefix", `--endpoints=${url}`];
   const session = new Session(new CommandLine(await loadCommand("ctl"), words), false);
   const call = session.call.bind(session);
-  session.show = () => {};
+  session.show = (output) => void (shown = output);
   session.call = async (name, request, options) => {
     const response = await call(name, request, options);
     if (compacts === "at once" || (compacts && "succeeded" in response && response.succeeded)) {
@@ -51,6 +53,21 @@ test.each(["copy", "rename"])("%s reports how far it got, and its advice complet
   expect(error).toEndWith("with --skip-existing to continue");
   expect(await run(`${verb} a/ b/ --skip-existing`)).toBeUndefined();
   expect(await valuesOf(client)).toEqual({ ...(verb === "copy" && keysIn("a/", "v")), ...keysIn("b/", "v") });
+});
+
+test.each(["copy", "rename"])("%s skips the key of a lock, and says why", async (verb) => {
+  await fill({ "a/data": "v" });
+  const { ID: lease } = await client.call("leaseGrant", { TTL: 600n });
+  const lock = `a/job/${lease.toString(16)}`;
+  await client.call("put", { key: Buffer.from(lock), lease });
+  expect(await run(`${verb} a/ b/`)).toBeUndefined();
+  expect(await valuesOf(client)).toEqual({
+    ...(verb === "copy" && { "a/data": "v" }),
+    [lock]: "",
+    "b/data": "v",
+  });
+  expect(shown.json).toMatchObject({ skipped: 1, locks: 1 });
+  expect(shown.simple!().slice(1)).toEqual(["Skipped 1 key that may belong to a lock or an election"]);
 });
 
 test("a copy into its own source keeps the values that it overwrites", async () => {

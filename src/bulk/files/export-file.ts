@@ -1,9 +1,11 @@
 /** Writes keys and values as a file that the import reads back unchanged. */
 import { largeRequestBytes } from "../../api/memory-needs";
 import { pacer } from "../../api/pacer";
+import { toBinaryString } from "../../base/bytes";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { type Answer, jsonText } from "../../api/http/answer";
 import { keyValueJson } from "../../api/http/key-json";
+import { isLockKey } from "../../state/restore/lock-rule";
 import { type ExportFormat, yamlEnd, yamlLease, yamlStart } from "./formats";
 
 const pieceCharacters = 64 * 1024;
@@ -12,6 +14,8 @@ interface Layout {
   readonly type: string;
   readonly start: string;
   entry(kv: KeyValue, position: number): string;
+  /** Returns the text that replaces the entry, if the key is left out. */
+  omission?(kv: KeyValue): string | undefined;
   end(count: number): string;
 }
 
@@ -38,6 +42,11 @@ async function layoutOf(format: ExportFormat, revision: number): Promise<Layout>
         type: "application/yaml",
         start: `${yamlStart} ${revision}\n`,
         entry: ({ key, value, lease }) => (lease === 0n ? "" : `${yamlLease}\n`) + yamlEntry(key, value),
+        // YAML does not state the lease, so an import could not recognize the key.
+        omission: ({ key, lease }) =>
+          isLockKey(toBinaryString(key), lease)
+            ? "# A key is omitted here, because it may belong to a lock or an election.\n"
+            : undefined,
         end: (count) => `${yamlEnd} ${count} keys\n`,
       };
     }
@@ -71,7 +80,7 @@ export async function exportAnswer(
       const pace = pacer();
       try {
         for (let next = first; !next.done; next = await keys.next()) {
-          text += layout.entry(next.value, count++);
+          text += layout.omission?.(next.value) ?? layout.entry(next.value, count++);
           await pace();
           if (text.length < pieceCharacters) continue;
           const piece = text;

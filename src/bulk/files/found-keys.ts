@@ -54,6 +54,8 @@ export class FoundKeys {
   readonly #lineWarnings = new Map<string, { readonly lines: number[]; more: number }>();
   readonly #collectGarbage = garbageCollector("full");
   #bytes = 0;
+  /** The number of keys that are left out because they belong to a lock or an election. */
+  locks = 0;
 
   get keys(): PackedKeys {
     return this.#unique.list;
@@ -69,6 +71,12 @@ export class FoundKeys {
       throw badLine(line, `duplicate key ${quoted(key)}, first defined on line ${this.#lines[outcome]}`);
     this.#lines[this.keys.length - 1] = line;
     this.#collectGarbage(key.length + value.length);
+  }
+
+  /** Without its lease, the key would hold the lock forever. */
+  skipLock(line: number): void {
+    this.locks++;
+    this.warnAt(line, "the key is skipped, because it may belong to a lock or an election");
   }
 
   /** Counts bytes toward the size limit. Readers also call this for the inner levels of a nested file. */

@@ -20,6 +20,8 @@ import { readJsonMap } from "./json-map";
 
 export interface ImportFile {
   readonly keys: PackedKeys;
+  /** The number of keys that are not in `keys`, because they may belong to a lock or an election. */
+  readonly locks: number;
   readonly format: ImportFormat;
   readonly encoding: string;
   /** Reasons why the keys may be incomplete or not as intended. */
@@ -45,7 +47,13 @@ export async function readImport(bytes: Uint8Array, options: ReadOptions = {}): 
     if (/\.properties$/i.test(name))
       found.warn("Java properties syntax is not supported. Check values with quotes, backslashes or #.");
     const format = await readKeys(file, choice, found, options);
-    return { keys: found.keys, format, encoding: file.encoding, warnings: found.warnings };
+    return {
+      keys: found.keys,
+      locks: found.locks,
+      format,
+      encoding: file.encoding,
+      warnings: found.warnings,
+    };
   } catch (error) {
     if (!(error instanceof Problem) || error.details.fix !== undefined) throw error;
     const detected = choice === specified ? "" : `The file was read as ${readAs[choice]}. `;

@@ -2,13 +2,14 @@
  * Reads JSON with one object per key: exports of Keelson and Consul, and the output of etcdctl, the REST API and the
  * /v3 gateway. The objects may be in an array, in a wrapping object, or one after another.
  */
-import { utf8Text } from "../../base/bytes";
+import { toBinaryString, utf8Text } from "../../base/bytes";
 import { countOf, plural } from "../../base/text/format";
 import { joinSentences } from "../../base/text/sentences";
 import { optionalBytes, requiredKey } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
 import { base64UrlDecode } from "../../api/http/raw-target";
 import { BadJson, readJson } from "../../api/http/strict-json";
+import { isLockKey } from "../../state/restore/lock-rule";
 import { isRecord } from "../../values/field-diff";
 import type { KeyAndValue } from "../packed-keys";
 import { formatTitles } from "./formats";
@@ -56,8 +57,12 @@ export function readJsonList(
       );
     }
     const { key, value } = atLine(line, () => entryReaders[own](entry));
-    found.add(key, value, line);
     hasLines ||= kind !== "item";
+    if (isLockEntry(own, key, entry, bytes)) {
+      found.skipLock(line);
+      continue;
+    }
+    found.add(key, value, line);
     isEncoded &&= own === "json-list" && looksEncoded(entry);
     hasValues ||= "value" in entry;
     if (own === "etcdctl-json" && looksDecoded(String(entry["key"]), key))
@@ -82,9 +87,30 @@ export function readJsonList(
     found.warn(
       "The keys and values look like base64, but are imported as they are. To decode them, specify the format etcdctl-json.",
     );
-  const warning = end === undefined ? hasLines && missingEnd(format) : incomplete(end, found.keys.length);
-  if (warning) found.warn(warning);
+  warnIfIncomplete(found, format, end, hasLines);
   return format;
+}
+
+function warnIfIncomplete(
+  found: FoundKeys,
+  format: ListFormat,
+  end: Fields | undefined,
+  hasLines: boolean,
+): void {
+  const warning =
+    end === undefined ? hasLines && missingEnd(format) : incomplete(end, found.keys.length + found.locks);
+  if (warning) found.warn(warning);
+}
+
+/** Whether the entry states a lease, and its key is named after that lease. `text` is the entry's JSON. */
+function isLockEntry(format: ListFormat, key: Uint8Array, { lease }: Fields, text: Uint8Array): boolean {
+  if (lease === undefined) return false;
+  // etcdctl writes the ID as a number, which parsing may have rounded. Keelson writes it in hexadecimal.
+  const id =
+    format === "etcdctl-json"
+      ? /"lease"\s*:\s*"?(-?\d{1,19})/.exec(toBinaryString(text))?.[1]
+      : typeof lease === "string" && /^[\da-f]{1,16}$/i.test(lease) && `0x${lease}`;
+  return typeof id === "string" && isLockKey(toBinaryString(key), BigInt.asIntN(64, BigInt(id)));
 }
 
 /** Whether a field is present and not zero. Numbers may be written as strings. */

@@ -1,9 +1,12 @@
 /** The ctl commands `copy` and `rename`. Unless the prefixes overlap, they hold only one page of keys in memory. */
+import { toBinaryString } from "../../base/bytes";
 import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
 import { isSame } from "../../service/restore/revert";
+import { skippedLocksText } from "../../service/restore/wording";
+import { isLockKey } from "../../state/restore/lock-rule";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { type Pair, rangeOf } from "./comparison";
@@ -54,6 +57,13 @@ async function checkQuotas(session: Session, verb: Verb, from: string, to: strin
   if (forecast !== undefined && "rejection" in forecast) throw new Error(forecast.rejection);
 }
 
+/** What the JSON and the text output say about the keys of locks. `skipped` includes them. */
+function skippedLocks(locks: number, skipped: number): { figures: object; notes: string[] } {
+  return locks === 0
+    ? { figures: {}, notes: [] }
+    : { figures: { skipped, locks }, notes: [`Skipped ${skippedLocksText(locks)}`] };
+}
+
 async function transfer(session: Session, verb: Verb): Promise<void> {
   const { line } = session;
   const [from, to] = session.exactly(2, `${verb} requires a source and a destination`);
@@ -73,13 +83,15 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
     throw new Error(`${quote(taken.key)} already exists; pass --overwrite or --skip-existing`);
   const participle = verb === "copy" ? "copied" : "renamed";
   const range = { ...rangeOf({ name: from, isPrefix }), revision: header!.revision };
-  let selected = 0;
+  let [selected, locks] = [0, 0];
   async function* writes(): AsyncGenerator<Write> {
-    selected = 0;
+    selected = locks = 0;
     for await (const { kvs } of pagesOf(await session.client(), range, session.limited)) {
       const [sources, page] = [matches === undefined ? kvs : kvs.filter(matches), [] as Write[]];
+      const ordinary = sources.filter(({ key, lease }) => !isLockKey(toBinaryString(key), lease));
+      locks += sources.length - ordinary.length;
       await inBatches(
-        sources,
+        ordinary,
         async (batch) => void page.push(...(await writesOf(session, verb, batch, from, to))),
       );
       selected += sources.length;
@@ -117,12 +129,14 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
         : `key ${quote(from)} not found`,
     );
   const skipped = selected - done;
-  if (line.isOn("dry-run")) return showDryRun(session, singleWrites(planned), { skipped });
+  const { figures, notes } = skippedLocks(locks, skipped);
+  if (line.isOn("dry-run")) return showDryRun(session, singleWrites(planned), { skipped, ...figures }, notes);
   session.show({
-    json: { [participle]: done, revision, ...(line.isOn("skip-existing") && { skipped }) },
+    json: { [participle]: done, revision, ...(line.isOn("skip-existing") && { skipped }), ...figures },
     simple: () => [
       `${verb === "copy" ? "Copied" : "Renamed"} ${plural(done, "key")}${done === 0 ? "" : ` at revision ${revision}`}`,
-      ...(skipped === 0 ? [] : [`Skipped ${plural(skipped, "existing key")}`]),
+      ...(skipped === locks ? [] : [`Skipped ${plural(skipped - locks, "existing key")}`]),
+      ...notes,
     ],
   });
 }

@@ -119,7 +119,8 @@ export const ourCommands: Readonly<Record<string, Command>> = {
   copy: {
     summary: "copy a value to another key",
     usage: "<key> <new_key>",
-    details: "Leases are not copied. A prefix is copied in transactions of up to 64 keys.",
+    details:
+      "Leases are not copied, and the keys of locks and elections are skipped. A prefix is copied in transactions of up to 64 keys.",
     offers: ["key", "key"],
     isOurs: true,
     examples: ["% app/color app/old-color", "% --prefix staging/ production/ --skip-existing"],
@@ -130,7 +131,7 @@ export const ourCommands: Readonly<Record<string, Command>> = {
     summary: "move a value and its lease to another key",
     usage: "<key> <new_key>",
     details:
-      "A prefix is renamed in transactions of up to 64 keys. Moving keys out of a protected prefix requires --confirm.",
+      "The keys of locks and elections are skipped. A prefix is renamed in transactions of up to 64 keys. Moving keys out of a protected prefix requires --confirm.",
     offers: ["key", "key"],
     isOurs: true,
     examples: ["% app/color app/theme", "% --prefix app/ shop/"],

@@ -59,6 +59,7 @@ const ImportShape = named("ImportResult", {
   changed: field.integer("Existing keys with a different value."),
   unchanged: field.integer("Existing keys with the same value."),
   skipped: field.integer("Changed keys that are not written because `overwrite` is not set."),
+  locks: field.integer("Keys that are skipped because they may belong to a lock or an election."),
   conflicts: field.integer("Keys that are not written because they were modified after `unchangedSince`."),
   preview: Type.Array(ImportedKeyShape, { description: "The first added or changed keys." }),
   rejection: field.optionalText("Returned by a dry run whose writes would exceed a quota."),
@@ -233,7 +234,7 @@ export const importExportOperations = [
     summary: "Export keys to a file",
     description:
       "Streams the keys and values at a single revision. Every format preserves binary data and can be " +
-      "imported again. The file ends with a marker, so truncation can be detected. Exports are recorded " +
+      "imported again. YAML omits the keys of locks and elections. The file ends with a marker, so truncation can be detected. Exports are recorded " +
       "in the audit log.",
     rules: rulesOf(KV.method.range),
     audited: true,

@@ -4,11 +4,10 @@ import { rulesOf } from "../../api/methods";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import { txnOf } from "../../service/kv/batches";
-import { fitsOneTransaction, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
+import { type CopyPlan, fitsOneTransaction, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
 import type { Selection } from "../../bulk/selection";
 import type { ServiceAccess } from "../../bulk/store";
 import { startWriteJob, type WriteJobResult } from "../../bulk/write-job";
-import type { WritePlan } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { confirmationOf, confirmedBy } from "../../service/safeguards/protection";
 import { json } from "../../api/http/answer";
@@ -30,6 +29,10 @@ const RewriteResult = named("RewriteResult", {
   deleted: Decimal,
   unchanged: Decimal,
   skipped: Type.String({ ...Decimal, description: "The number of keys that were skipped." }),
+  locks: Type.String({
+    ...Decimal,
+    description: "The number of skipped keys that may belong to a lock or an election.",
+  }),
   written: Type.String({
     ...Decimal,
     description: "The number of keys written or deleted. 0 for a dry run.",
@@ -76,7 +79,7 @@ const rewrite = {
   ],
 } as const;
 
-async function apply(access: ServiceAccess, prefix: Uint8Array, plan: WritePlan, isDryRun = false) {
+async function apply(access: ServiceAccess, prefix: Uint8Array, plan: CopyPlan, isDryRun = false) {
   if (plan.forbidden !== undefined) throw refuse("permissionDenied");
   const guards = await guardsOf(access, prefix, plan.writes);
   if (!isDryRun && !new Set(guards).isSubsetOf(confirmedBy(access.call.confirm ?? ""))) {
@@ -85,11 +88,12 @@ async function apply(access: ServiceAccess, prefix: Uint8Array, plan: WritePlan,
     });
   }
   const { writes } = plan;
+  const skipped = plan.skipped + plan.locks;
   const atomic = fitsOneTransaction(access, writes);
   let result = { written: 0, revision: plan.revision };
   if (!isDryRun && writes.length > 0) {
     if (plan.overQuota !== undefined) access.services.quotas.reject(plan.overQuota, access.call);
-    if (!atomic) return accepted(startWriteJob(access, writes, { skipped: plan.skipped }));
+    if (!atomic) return accepted(startWriteJob(access, writes, { skipped }));
     const { response, revision } = await access.services.browser.writeInOneStep(txnOf(writes), access.call);
     if (!response.succeeded)
       throw new Problem("conflict", "Another client changed one of the keys. Nothing was written.", {
@@ -104,7 +108,8 @@ async function apply(access: ServiceAccess, prefix: Uint8Array, plan: WritePlan,
     changed: String(plan.changed),
     deleted: String(plan.deleted),
     unchanged: String(plan.same),
-    skipped: String(plan.skipped),
+    skipped: String(skipped),
+    locks: String(plan.locks),
     atomic,
     rejection: plan.overQuota?.message,
     ...(isDryRun && guards.length > 0 && { confirm: confirmationOf(guards) }),
@@ -146,7 +151,7 @@ function copyOperation(verb: "copy" | "rename", summary: string, description: st
     path: `/keys/${verb}`,
     memory: "bulk",
     summary,
-    description: `${description} ${limits}`,
+    description: `${description} The keys of locks and elections are skipped. ${limits}`,
     body: { kind: "json", schema: CopyRequest },
     examples: [
       {
@@ -218,7 +223,7 @@ const undoChanges = operation({
       await sidesOf(access, prefix, body.from, body.to),
       keys?.map(fromBinaryString),
     );
-    const skipped = plan.modifiedSince + plan.withoutLease + plan.locks;
+    const skipped = plan.modifiedSince + plan.withoutLease;
     return apply(access, prefix, { ...plan, skipped }, body.dryRun);
   },
 });

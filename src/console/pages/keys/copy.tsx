@@ -2,6 +2,7 @@
 /** Copies and renames keys by replacing their prefix. */
 import { emptyBytes, toBinaryString } from "../../../base/bytes";
 import { isRefusal } from "../../../base/errors";
+import { skippedLocksText } from "../../../service/restore/wording";
 import { type CopyOptions, planCopy, guardsOf } from "../../../bulk/rewrites";
 import { countSelected, type Selection } from "../../../bulk/selection";
 import { Problem } from "../../../api/http/problem";
@@ -154,6 +155,7 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
     done: `${verb === "Copy" ? "copied" : "renamed"} from ${plainLine(prefix, 80) || "the empty prefix"} to ${plainLine(to, 80)}`,
     ...(verb === "Copy" ? {} : { to: isOneKey(selection) ? keyHref(to) : prefixHref(to) }),
     fresh,
+    warnings: plan.locks === 0 ? [] : [`Skipped: ${skippedLocksText(plan.locks)}`],
     facts: (
       <>
         <Fact label="From" help={`as of revision ${plan.revision}`}>
