@@ -85,8 +85,8 @@ function queueBytesOf({ bodyBytes = 0 }: Holder): number {
 }
 
 function exhausted(): Problem {
-  return new Problem("too-many-requests", "Other requests are using the member's memory.", {
-    fix: "Retry later, send fewer large requests at a time, or raise the member's memory limit.",
+  return new Problem("too-many-requests", "Other requests or jobs are using the member's memory.", {
+    fix: "Retry later, send fewer large requests at a time, cancel a job, or raise the member's memory limit.",
   });
 }
 

@@ -153,9 +153,15 @@ function memorySection(): string[] {
     table(
       ["Resource", "Limit"],
       [
-        ["Reserved by an overview or a simple console page", needs("mediumRequestBytes")],
-        ["Reserved by a list, a search, an export or a key's history", needs("largeRequestBytes")],
-        ["Reserved by a copy, rename, undo, undelete or list of deletions", needs("bulkRequestBytes")],
+        ["Reserved by an overview, a diagnosis or a simple console page", needs("mediumRequestBytes")],
+        [
+          "Reserved by a list, a search, an export or a key's history",
+          `${needs("largeRequestBytes")}; twice that for an export with a search`,
+        ],
+        [
+          "Reserved by a copy, rename, undo, undelete, list of deletions or backup verification",
+          needs("bulkRequestBytes"),
+        ],
         [
           "Reserved by an import",
           `${limit("bulk/import-plan.ts", "importBaseBytes")}, and ${limit("bulk/import-plan.ts", "importFileFactor")} times the file`,

@@ -28,7 +28,7 @@ function verifyCommand(request: PageRequest, from: string, series: string | unde
 export const startVerification: Action = {
   ...backupsArea,
   path: "/backups/verify",
-  memory: "large",
+  memory: "bulk",
   worksWithoutQuorum: true,
   run(request) {
     const { form, call } = request;
