@@ -3,7 +3,7 @@ import { pacer } from "../api/pacer";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../base/bytes";
 import { protectedAmong, sizeOf, type Write, type WriteList } from "../service/kv/batches";
 import { revertOf } from "../service/restore/revert";
-import { isLockKey } from "../state/restore/lock-rule";
+import { isLockKey } from "../base/domain/lock-key";
 import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
 import { UniqueKeys } from "./packed-keys";

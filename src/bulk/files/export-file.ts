@@ -5,7 +5,7 @@ import { toBinaryString } from "../../base/bytes";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { type Answer, jsonText } from "../../api/http/answer";
 import { keyValueJson } from "../../api/http/key-json";
-import { isLockKey } from "../../state/restore/lock-rule";
+import { isLockKey } from "../../base/domain/lock-key";
 import { type ExportFormat, yamlEnd, yamlLease, yamlStart } from "./formats";
 
 const pieceCharacters = 64 * 1024;

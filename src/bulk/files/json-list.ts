@@ -9,7 +9,7 @@ import { optionalBytes, requiredKey } from "../../api/http/byte-fields";
 import { Problem } from "../../api/http/problem";
 import { base64UrlDecode } from "../../api/http/raw-target";
 import { BadJson, readJson } from "../../api/http/strict-json";
-import { isLockKey } from "../../state/restore/lock-rule";
+import { isLockKey } from "../../base/domain/lock-key";
 import { isRecord } from "../../values/field-diff";
 import type { KeyAndValue } from "../packed-keys";
 import { formatTitles } from "./formats";

@@ -6,7 +6,7 @@ import { pagesOf } from "../../client/pages";
 import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
 import { isSame } from "../../service/restore/revert";
 import { skippedLocksText } from "../../service/restore/wording";
-import { isLockKey } from "../../state/restore/lock-rule";
+import { isLockKey } from "../../base/domain/lock-key";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { type Pair, rangeOf } from "./comparison";

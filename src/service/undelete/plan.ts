@@ -3,7 +3,7 @@
  * for its own store, and `keelson undelete --into` for the source of a standby.
  */
 import { pacer } from "../../api/pacer";
-import { isLockKey } from "../../state/restore/lock-rule";
+import { isLockKey } from "../../base/domain/lock-key";
 import {
   cautionOfExisting,
   cautionsOf,

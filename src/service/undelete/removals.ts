@@ -3,7 +3,7 @@ import type { Revision } from "../../base/ids";
 import type { Writer } from "../../state/history/writers";
 import type { KeyEntry } from "../../state/mvcc/key-entry";
 import { parseRecord, recordValue } from "../../state/mvcc/record";
-import { isLockKey } from "../../state/restore/lock-rule";
+import { isLockKey } from "../../base/domain/lock-key";
 import { type Slice, spend, type Steps } from "../../state/slices";
 import type { StateMachine } from "../../state/state-machine";
 import { isTransient } from "../../values/kubernetes/deletion-rules";

@@ -2,11 +2,8 @@
  * Which keys every kind of restore leaves as they are, so that two clients never hold one lock. Members apply this rule
  * to log entries (`keep-locks.ts`), so a change needs a new feature level.
  */
-import { hexId, type LeaseId } from "../../base/ids";
-
-/** etcd's locks and elections name a contender's key after its lease. The JavaScript library writes the ID in decimal. */
-export const isLockKey = (key: string, lease: LeaseId): boolean =>
-  lease !== 0n && (key.endsWith(`/${hexId(lease)}`) || key.endsWith(`/${lease}`));
+import { isLockKey } from "../../base/domain/lock-key";
+import type { LeaseId } from "../../base/ids";
 
 /**
  * Whether a key may belong to a lock or an election. `then` and `now` are its leases at the restore point and in the

@@ -31,6 +31,8 @@ export interface Load {
   readonly crowdMs?: number;
   /** Runs when all clients have their response or its headers, and before they disconnect. */
   readonly meanwhile?: (scene: Scene) => Promise<void>;
+  /** Whether the load replaces the whole store. As the manual says, even one such request makes all others wait. */
+  readonly pausesStore?: true;
   /** Whether the load is too slow for CI. */
   readonly isFullOnly?: true;
 }
@@ -163,6 +165,7 @@ class Clients {
 async function readSmallKey(
   url: string,
   signal: AbortSignal,
+  mayTimeOut: boolean,
 ): Promise<{ slowestMs: number; faults: string[] }> {
   const client = new GrpcClient(url);
   const readers = {
@@ -188,6 +191,7 @@ async function readSmallKey(
       const startMs = performance.now();
       const value = await read().catch(String);
       result.slowestMs = Math.max(result.slowestMs, performance.now() - startMs);
+      if (mayTimeOut && !isLast && value.includes("request timed out")) continue;
       if (value !== "small") return void result.faults.push(`a small read over ${api} failed: ${value}`);
       if (!signal.aborted) await Bun.sleep(20);
     }
@@ -210,7 +214,11 @@ export async function flood(member: LimitedMember, scene: Scene, loads: readonly
   const sampler = setInterval(() => (peakBytes = Math.max(peakBytes, member.anonymousBytes())), 10);
   const [clientsLeave, readersLeave] = [new AbortController(), new AbortController()];
   const reading = Promise.race([
-    readSmallKey(scene.url, readersLeave.signal),
+    readSmallKey(
+      scene.url,
+      readersLeave.signal,
+      loads.some(({ pausesStore }) => pausesStore),
+    ),
     server.exit().then(() => ({ slowestMs: 0, faults: [] })),
   ]);
   const faults: string[] = [];

@@ -440,9 +440,11 @@ export const lastLoads: readonly Load[] = [
     ),
     clients: 100,
   },
-  slow(starts(post(8, "/previews/{restorable}/restore", { withUsers: false }))),
-  slow(starts({ send: "POST /ui/restore/{restorable}/replace", clients: 8, body: replacement })),
-  slow({ send: `POST ${api}/restores`, clients: 8, body: snapshotFile, loses: 409 }),
+  ...[
+    starts(post(8, "/previews/{restorable}/restore", { withUsers: false })),
+    starts({ send: "POST /ui/restore/{restorable}/replace", clients: 8, body: replacement }),
+    { send: `POST ${api}/restores`, clients: 8, body: snapshotFile, loses: 409 },
+  ].map((load) => slow({ ...load, pausesStore: true })),
 ];
 
 export const loads: readonly Load[] = [...restReads, ...dryRuns, ...pages, ...forms, ...writes];
