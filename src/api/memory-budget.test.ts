@@ -93,7 +93,7 @@ test("smaller requests do not starve a large one", async () => {
 });
 
 test("a full queue refuses at once, but not another client", async () => {
-  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 32 * 1024, waitSecondsMax: 60 });
+  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 64 * 1024, waitSecondsMax: 60 });
   const requests = askMany(budget, client(1), 96, 18);
   const other = ask(budget, client(2), 96);
   await settle();
@@ -106,11 +106,11 @@ test("the start of a waiting request's body counts towards the queue", async () 
   const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 5 * mebibyte, waitSecondsMax: 60 });
   const requests = askMany(budget, { ...client(1), bodyBytes: Infinity }, 96, 20);
   await settle();
-  expect(requests.filter(({ error }) => error === undefined)).toHaveLength(1 + 10);
+  expect(requests.filter(({ error }) => error === undefined)).toHaveLength(1 + 9);
 });
 
 test("a wait ends with its client, or is refused after the time limit", async () => {
-  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 32 * 1024, waitSecondsMax: 60 });
+  const budget = new MemoryBudget(128 * mebibyte, { queueBytesMax: 16 * 64 * 1024, waitSecondsMax: 60 });
   const [holder, gone, late] = askMany(budget, client(1), 96, 3);
   gone!.cancel!();
   jest.advanceTimersByTime(59_000);

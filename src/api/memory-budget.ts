@@ -8,7 +8,7 @@ import { refuse } from "../base/errors";
 import type { Caller } from "./caller";
 import { Problem } from "./http/problem";
 
-/** The upper ends of the size classes, except the last. A request never waits behind those of a larger class. */
+/** The upper ends of the size classes, except the last. Each class has its own queues. */
 const classBytes = [1024 ** 2, 16 * 1024 ** 2];
 /** A client that holds memory is slow if it sends and receives less than this. */
 const clientBytesPerSecondMin = 32 * 1024;
@@ -22,7 +22,7 @@ const crowdedSlowSecondsMax = 3;
  */
 const slowShare = 0.25;
 /** A waiting request holds its connection, and one read from its socket if it has a body. */
-const connectionBytes = 32 * 1024;
+const connectionBytes = 64 * 1024;
 const socketReadBytesMax = 512 * 1024;
 /** A client with fewer waiting requests of one size class may add one even if the queues are full. */
 const lightQueueLength = 8;

@@ -110,9 +110,9 @@ export function memoryLimitsOf(memoryBytes: number) {
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
-    /** The memory of the connections of requests that wait for memory. */
-    requestQueueBytesMax: Math.floor(quarterBytes / 4),
-    /** How many REST requests may be open, and as many streams. It bounds the memory that is too little to reserve. */
+    /** The memory of the connections of requests that wait for memory. They are at most half of `openRequestsMax`. */
+    requestQueueBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 16)),
+    /** How many REST requests may be open, and as many watches and lock requests. It bounds the memory that is too little to reserve. */
     openRequestsMax: Math.min(4_096, Math.floor(memoryBytes / (256 * 1024))),
   };
 }

@@ -131,10 +131,10 @@ const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> 
   gatewayRequestBytesMax: "JSON gateway requests in progress (shared)",
   watchersBytesMax: "Watchers (shared)",
   requestMemoryBytesMax: "Running REST and console requests (shared)",
-  eventMemoryBytesMax: "Events being sent by REST watches, and by all others (shared)",
+  eventMemoryBytesMax: "Events being sent, for REST watches and for all others (each, shared)",
   storedPlanBytesMax: "Unconfirmed previews of imports, copies and undos in the console",
   requestQueueBytesMax: "Requests that wait for memory (shared)",
-  openRequestsMax: "Open REST requests, and open REST streams",
+  openRequestsMax: "Open REST watches, lock requests, and other requests (each)",
 };
 
 function memorySection(): string[] {

@@ -27,6 +27,10 @@ import { deniesAccess, requestEvent } from "../transport/http/access/audit-event
 import { pieceOf } from "./json-pieces";
 import { ProblemShape } from "./schemas";
 
+interface OpenCount {
+  requests: number;
+}
+
 interface RestOptions {
   readonly services: ApiServices;
   readonly log: Logger;
@@ -119,8 +123,11 @@ function withTracedWaits(writer: BodyWriter, exchange: Exchange): BodyWriter {
 export class RestApi {
   readonly #router: Router;
   readonly #admission: Admission;
-  readonly #open = new ChurnMap<Exchange, true>();
-  #streams = 0;
+  /** The open requests, each with the count that it belongs to. */
+  readonly #open = new ChurnMap<Exchange, OpenCount>();
+  readonly #ordinary: OpenCount = { requests: 0 };
+  /** Watches and waits for locks have limits of their own, so that they cannot block a read or a lock's renewal. */
+  readonly #endless = new Map<Operation, OpenCount>();
   #requests = 0;
   #stopping = false;
 
@@ -165,7 +172,7 @@ export class RestApi {
     }
     holdUntilSent(exchange.memory, plain, answer);
     if (!exchange.streaming) {
-      this.#open.delete(exchange);
+      this.#close(exchange);
       this.#observe(exchange, answer);
     }
     // The span of a watch ends as soon as the watch is established.
@@ -214,12 +221,24 @@ export class RestApi {
   #read(operation: Operation, exchange: Exchange): Promise<void> {
     exchange.operation = operation;
     this.#admit(operation, exchange);
-    if (this.#open.size >= openRequestsMax + this.#streams) {
-      throw new Problem("too-many-requests", "Too many concurrent requests.");
+    const count =
+      operation.endless === true ? this.#endless.getOrInsert(operation, { requests: 0 }) : this.#ordinary;
+    if (count.requests >= openRequestsMax) {
+      throw new Problem("too-many-requests", "Too many concurrent requests.", {
+        fix: "Retry later, or use another member. Instead of many keys, watch their prefix.",
+      });
     }
-    this.#open.set(exchange, true);
+    count.requests++;
+    this.#open.set(exchange, count);
     const { requestBytesMax = requestBytesMaxDefault, services } = this.options;
     return exchange.read(operation, requestBytesMax, services);
+  }
+
+  #close(exchange: Exchange): void {
+    const count = this.#open.get(exchange);
+    if (count === undefined) return;
+    count.requests--;
+    this.#open.delete(exchange);
   }
 
   #admit(operation: Operation, exchange: Exchange): void {
@@ -239,13 +258,6 @@ export class RestApi {
       exchange.cancel();
       return { status: answer.status, headers: answer.headers };
     }
-    // The stream limit applies only to reads. A write has already taken effect here, so it must not be
-    // refused.
-    if (operation.write === "no" && this.#streams >= openRequestsMax) {
-      throw new Problem("too-many-requests", "Too many open streams.", {
-        fix: "Watch a prefix instead of many keys, use another member, or retry later.",
-      });
-    }
     exchange.streaming = true;
     return { ...answer, body: this.#counted(answer.body, answer.status, exchange, operation) };
   }
@@ -264,9 +276,8 @@ export class RestApi {
     if (exchange.gone) throw refuse("canceled");
   }
 
-  /** Wraps a streamed body, so that it counts as an open stream until it ends. */
+  /** Wraps a streamed body, so that its request counts as open until it ends. */
   #counted(body: StreamedBody, status: number, exchange: Exchange, operation: Operation): StreamedBody {
-    this.#streams++;
     const releaseToken = exchange.caller.holdToken?.();
     let ended = false;
     const end = (): void => {
@@ -274,9 +285,8 @@ export class RestApi {
       ended = true;
       this.options.answered?.(operation.id, exchange, undefined, status);
       if (operation.endless !== true) this.#endSpan(exchange, status);
-      this.#streams--;
       releaseToken?.();
-      this.#open.delete(exchange);
+      this.#close(exchange);
     };
     exchange.plain.onClose(end);
     const check = () => this.#admission.checkAgain(operation.rules, exchange.caller);
