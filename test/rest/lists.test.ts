@@ -1,4 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { Cancelable } from "../../src/api/cancelable";
+import { largeRequestBytes } from "../../src/api/memory-needs";
+import { requestMemoryBytesMax } from "../../src/base/limits";
 import { at, type Asked, RestHarness } from "./harness";
 
 let store: RestHarness;
@@ -319,26 +322,28 @@ test("long keys of leases are truncated, and every lease is still listed", async
   }
 });
 
-test("at most 64 lists are read at a time, and the others start when clients disconnect", async () => {
-  const leave: (() => void)[] = [];
+test("only the lists that fit into memory are read at a time, and the others start when clients disconnect", async () => {
+  const fitting = Math.floor(requestMemoryBytesMax / largeRequestBytes);
+  const connections = Array.from({ length: fitting + 1 }, () => new Cancelable());
   let answered = 0;
-  const lists = Array.from({ length: 65 }, async () => {
+  const lists = connections.map(async (connection) => {
     const { status } = await store.server.rest.ask({
       method: "GET",
       target: "/api/v1/keys?prefix=list/",
+      connection: { waitsForClient: false, transferredBytes: 0, close() {} },
       header: () => undefined,
       readBody: async () => new Uint8Array(0),
-      onClose: (listener) => void leave.push(listener),
+      onClose: (listener) => connection.onCancel(listener),
     });
     answered++;
     return status;
   });
   await lists[0];
   await Bun.sleep(200);
-  expect(answered).toBeLessThan(65);
+  expect(answered).toBeLessThanOrEqual(fitting);
   for (const [position, list] of lists.entries()) {
     expect(await list).toBe(200);
-    leave[position]!();
+    connections[position]!.cancel();
   }
 });
 
