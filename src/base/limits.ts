@@ -99,10 +99,10 @@ export function memoryLimitsOf(memoryBytes: number) {
      * built, and to all responses that clients have not read yet (`byte-budget.ts`).
      */
     unreadRangeBytesMax: quarterBytes,
-    /** Received gRPC requests that have not been answered. Processing one takes several times its size. */
-    grpcRequestBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
-    /** The same for the JSON gateway, which also decodes base64. */
-    gatewayRequestBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 16)),
+    /** Received gRPC requests that have not been answered. Processing one takes about four times its size. */
+    grpcRequestBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 16)),
+    /** The same for the JSON gateway, whose requests take about six times their size. */
+    gatewayRequestBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 32)),
     watchersBytesMax: Math.floor(memoryBytes / 4),
     /** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
     requestMemoryBytesMax: quarterBytes,

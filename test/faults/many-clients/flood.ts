@@ -68,7 +68,7 @@ export function titleOf(load: Load): string {
 /** The clients of one load. */
 class Clients {
   readonly replies: Reply[] = [];
-  #connections: Agent[] = [];
+  readonly #connections: Agent[] = [];
 
   private constructor(
     readonly load: Load,
@@ -103,7 +103,11 @@ class Clients {
 
   async connect(url: string, socketPath: string): Promise<void> {
     const path = this.load.reads === "nothing" ? socketPath : undefined;
-    this.#connections = await Promise.all(this.requests.map(() => connect(url, path)));
+    // A Unix socket refuses connections while its backlog is full.
+    for (let at = 0; at < this.requests.length; at += 200) {
+      const batch = this.requests.slice(at, at + 200);
+      this.#connections.push(...(await Promise.all(batch.map(() => connect(url, path)))));
+    }
   }
 
   /** Resolves when the load has lasted long enough. Replies are recorded until `signal` is aborted. */
