@@ -108,6 +108,7 @@ export function memoryLimitsOf(memoryBytes: number) {
     requestMemoryBytesMax: quarterBytes,
     /** The same for the events that REST watches are sending, and again for those of the other APIs. */
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
+    recordCacheBytesMax: Math.min(64 * 1024 ** 2, Math.floor(memoryBytes / 32)),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
     /** The memory of the connections of requests that wait for memory. They are at most half of `openRequestsMax`. */
@@ -126,6 +127,7 @@ export const {
   watchersBytesMax,
   requestMemoryBytesMax,
   eventMemoryBytesMax,
+  recordCacheBytesMax,
   storedPlanBytesMax,
   requestQueueBytesMax,
   openRequestsMax,

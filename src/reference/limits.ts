@@ -132,6 +132,7 @@ const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> 
   watchersBytesMax: "Watchers (shared)",
   requestMemoryBytesMax: "Running REST and console requests (shared)",
   eventMemoryBytesMax: "Events being sent, for REST watches and for all others (each, shared)",
+  recordCacheBytesMax: "Cache of recently read values",
   storedPlanBytesMax: "Unconfirmed previews of imports, copies and undos in the console",
   requestQueueBytesMax: "Requests that wait for memory (shared)",
   openRequestsMax: "Open REST watches, lock requests, and other requests (each)",

@@ -1,11 +1,12 @@
 /**
  * A direct-mapped cache of recently read key versions (records). A record's sequence number determines its slot,
- * and a new record evicts the slot's old one. The cache uses at most 64 MiB. A hit takes 20 ns; a read from SQLite
+ * and a new record evicts the slot's old one. Its size does not affect any result. A hit takes 20 ns; a read from SQLite
  * takes 600 ns.
  */
+import { recordCacheBytesMax } from "../../base/limits";
 
-const slots = 32_768;
 const recordBytesMax = 2_048;
+const slots = Math.ceil(recordCacheBytesMax / recordBytesMax);
 
 export class RecordCache {
   readonly #sequences = new Float64Array(slots);

@@ -67,8 +67,13 @@ export class LimitedMember {
     return Number(/^oom_kill (\d+)/m.exec(this.#group.read(files.events))![1]);
   }
 
-  async remove(): Promise<void> {
+  /** The next call of {@link running} starts a new process. */
+  async stop(): Promise<void> {
     await this.#server?.kill();
+  }
+
+  async remove(): Promise<void> {
+    await this.stop();
     this.#group[Symbol.dispose]();
   }
 }

@@ -447,7 +447,12 @@ export const lastLoads: readonly Load[] = [
   ].map((load) => slow({ ...load, pausesStore: true })),
 ];
 
-export const loads: readonly Load[] = [...restReads, ...dryRuns, ...pages, ...forms, ...writes];
+/** Each group gets a new process, without the previews and plans that earlier loads have left open. */
+export const loadGroups: Readonly<Record<string, readonly Load[]>> = {
+  reads: [...restReads, ...dryRuns, ...pages],
+  forms,
+  writes,
+};
 
 /** These run at the same time, so that budgets that only hold separately do not pass. */
 export const mixedLoads: readonly Load[] = [

@@ -1,5 +1,5 @@
 /** Floods a member that has 512 MiB with each REST operation, console page and action that can be large. */
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { join } from "node:path";
 import { KV } from "../../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../../tools/grpc-client";
@@ -8,7 +8,7 @@ import { scratchDir, type Server } from "../../tools/server";
 import { entries, entryOf } from "./entries";
 import { flood, type Load, requestsOf, titleOf } from "./flood";
 import { limitBytes, LimitedMember } from "./limited-member";
-import { lastLoads, loads, mixedLoads } from "./loads";
+import { lastLoads, loadGroups, mixedLoads } from "./loads";
 import { plainLoadOf } from "./plain-loads";
 import { Scene } from "./scene";
 import { fillStore, type Revisions } from "./store";
@@ -45,7 +45,7 @@ function declare(some: readonly Load[]): void {
     if (isFullLevel || load.isFullOnly !== true) test(titleOf(load), () => check(titleOf(load), load));
 }
 
-const flooded = new Set([...loads, ...lastLoads].flatMap(requestsOf).map(entryOf));
+const flooded = new Set([...Object.values(loadGroups).flat(), ...lastLoads].flatMap(requestsOf).map(entryOf));
 const others = entries.filter(({ name }) => !flooded.has(name));
 
 const { plain = [], unflooded = [] } = Object.groupBy(others, ({ name }) =>
@@ -61,7 +61,11 @@ test("the runtime reports the limit of the cgroup", () => {
 });
 
 declare(plain.map(plainLoadOf));
-declare(loads);
+for (const [name, loads] of Object.entries(loadGroups))
+  describe(name, () => {
+    afterAll(() => member.stop());
+    declare(loads);
+  });
 test("large puts over gRPC succeed or are refused", async () => {
   const { url } = await member.running();
   const put = { key: Buffer.from("/written"), value: Buffer.alloc(1_000_000, "v") };
