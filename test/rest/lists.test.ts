@@ -1,7 +1,8 @@
-import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { afterAll, beforeAll, describe, expect, spyOn, test } from "bun:test";
 import { Cancelable } from "../../src/api/cancelable";
 import { largeRequestBytes } from "../../src/api/memory-needs";
 import { requestMemoryBytesMax } from "../../src/base/limits";
+import { KvService } from "../../src/service/kv/kv";
 import { at, type Asked, RestHarness } from "./harness";
 
 let store: RestHarness;
@@ -345,6 +346,28 @@ test("only the lists that fit into memory are read at a time, and the others sta
     expect(await list).toBe(200);
     connections[position]!.cancel();
   }
+});
+
+test("a list whose response is never started ends its range stream", async () => {
+  for (let batch = 0; batch < 8; batch++) {
+    const then = Array.from({ length: 100 }, (_, i) => ({ put: { key: `head/${batch}/${i}`, value: "" } }));
+    const headers = { "content-type": "application/json" };
+    expect((await store.ask("POST", "/txn", { headers, body: JSON.stringify({ then }) })).status).toBe(200);
+  }
+  using rangeStream = spyOn(KvService.prototype, "rangeStream");
+  const connection = new Cancelable();
+  await store.server.rest.ask({
+    method: "GET",
+    target: "/api/v1/keys?prefix=head/&limit=1000",
+    header: () => undefined,
+    readBody: async () => new Uint8Array(0),
+    onClose: (listener) => connection.onCancel(listener),
+  });
+  // The stream fills its queue, and waits for a reader.
+  await Bun.sleep(200);
+  connection.cancel();
+  const ended = (rangeStream.mock.results[0]!.value as Promise<void>).then(() => "complete", String);
+  expect(await Promise.race([ended, Bun.sleep(5_000)])).toContain("canceled");
 });
 
 test("an operation without a body rejects options in one, and ignores any other content", async () => {

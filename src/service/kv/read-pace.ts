@@ -50,6 +50,8 @@ export class ReadPace {
   ): Promise<void> {
     const isReceived = waitIn("respond", call, received).then(() => true);
     for (let waitedMs = 0; ; waitedMs += checkIntervalMs) {
+      // A list whose response was never started has no reader that would end the wait.
+      if (call.canceled) throw refuse("canceled");
       check(waitedMs > stalledMs);
       if (await Promise.race([isReceived, this.member.pause(checkIntervalMs).then(() => false)])) return;
     }
