@@ -92,13 +92,13 @@ describe("the lease of a waiter", () => {
     const lease = await grant(3);
     const gone = new AbortController();
     const responses = [{ ttl: 600 }, { lease }].map((body) =>
-      acquire("left", { ...body, waitSeconds: 30 }, gone).catch(() => {}),
+      acquire("left", { ...body, waitSeconds: 30 }, gone).catch((error: Error) => error.name),
     );
     const timedOut = acquire("left", { ttl: 600, waitSeconds: 1 });
     const queued = await waiters("left", 3);
     expect(await timedOut).toMatchObject({ status: 409, outcome: "not-applied" });
     gone.abort();
-    await Promise.all(responses);
+    expect(await Promise.all(responses)).toEqual(["AbortError", "AbortError"]);
     await waiters("left", 0);
     using renew = spyOn(follower.server.member.renewals, "renew");
     for (const waiter of queued) expect(await leaseExists(waiter.lease)).toBe(waiter.lease === lease);
@@ -226,12 +226,12 @@ describe("retries", () => {
       const body = { waitSeconds: 30, ...(by === "lease" && { lease: await grant() }) };
       const sent = by === "lease" ? {} : retry(name);
       const gone = new AbortController();
-      const first = acquire(name, body, { ...sent, signal: gone.signal }).catch(() => {});
+      const first = acquire(name, body, { ...sent, signal: gone.signal }).catch((error: Error) => error.name);
       const [place] = await waiters(name, 1);
       await Bun.sleep(100);
       const { response } = await join(name, () => acquire(name, body, sent, leader));
       gone.abort();
-      await first;
+      expect(await first).toBe("AbortError");
       await Bun.sleep(100);
       await release(name, holder);
       expect(await response).toMatchObject({ status: 200, ...place });

@@ -65,16 +65,7 @@ export function readJsonList(
     found.add(key, value, line);
     isEncoded &&= own === "json-list" && looksEncoded(entry);
     hasValues ||= "value" in entry;
-    if (own === "etcdctl-json" && looksDecoded(String(entry["key"]), key))
-      found.warnAt(
-        line,
-        "the key is decoded from base64 to binary data, but may already be plain text. If so, encode it " +
-          "again, or decode the values too and specify the format json-list",
-      );
-    if (own === "consul" && isSet(entry["flags"] ?? entry["Flags"]))
-      found.warnAt(line, "the key has Consul flags, which are not imported");
-    if (isSet(entry["lease"] ?? entry["Session"]))
-      found.warnAt(line, "the key had a lease or session. If the import writes it, it will not expire");
+    warnAboutEntry(found, own, entry, key, line);
   }
   format ??= "json-list";
   if (format === "etcdctl-json" && found.keys.length > 0 && !hasValues) {
@@ -89,6 +80,25 @@ export function readJsonList(
     );
   warnIfIncomplete(found, format, end, hasLines);
   return format;
+}
+
+function warnAboutEntry(
+  found: FoundKeys,
+  format: ListFormat,
+  entry: Fields,
+  key: Uint8Array,
+  line: number,
+): void {
+  if (format === "etcdctl-json" && looksDecoded(String(entry["key"]), key))
+    found.warnAt(
+      line,
+      "the key is decoded from base64 to binary data, but may already be plain text. If so, encode it " +
+        "again, or decode the values too and specify the format json-list",
+    );
+  if (format === "consul" && isSet(entry["flags"] ?? entry["Flags"]))
+    found.warnAt(line, "the key has Consul flags, which are not imported");
+  if (isSet(entry["lease"] ?? entry["Session"]))
+    found.warnAt(line, "the key had a lease or session. If the import writes it, it will not expire");
 }
 
 function warnIfIncomplete(

@@ -57,11 +57,32 @@ async function checkQuotas(session: Session, verb: Verb, from: string, to: strin
   if (forecast !== undefined && "rejection" in forecast) throw new Error(forecast.rejection);
 }
 
-/** What the JSON and the text output say about the keys of locks. `skipped` includes them. */
-function skippedLocks(locks: number, skipped: number): { figures: object; notes: string[] } {
+interface Counts {
+  readonly done: number;
+  /** Includes `locks`. */
+  readonly skipped: number;
+  readonly locks: number;
+}
+
+/** The JSON fields and the text lines that report skipped keys of locks. */
+function skippedLocks({ locks, skipped }: Counts): { figures: object; notes: string[] } {
   return locks === 0
     ? { figures: {}, notes: [] }
     : { figures: { skipped, locks }, notes: [`Skipped ${skippedLocksText(locks)}`] };
+}
+
+function showResult(session: Session, verb: Verb, counts: Counts, revision: bigint): void {
+  const { done, skipped, locks } = counts;
+  const { figures, notes } = skippedLocks(counts);
+  const [field, title] = verb === "copy" ? ["copied", "Copied"] : ["renamed", "Renamed"];
+  session.show({
+    json: { [field]: done, revision, ...(session.line.isOn("skip-existing") && { skipped }), ...figures },
+    simple: () => [
+      `${title} ${plural(done, "key")}${done === 0 ? "" : ` at revision ${revision}`}`,
+      ...(skipped === locks ? [] : [`Skipped ${plural(skipped - locks, "existing key")}`]),
+      ...notes,
+    ],
+  });
 }
 
 async function transfer(session: Session, verb: Verb): Promise<void> {
@@ -128,17 +149,10 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
         ? `no ${matches ? "matching " : ""}keys found under ${quote(from)}`
         : `key ${quote(from)} not found`,
     );
-  const skipped = selected - done;
-  const { figures, notes } = skippedLocks(locks, skipped);
-  if (line.isOn("dry-run")) return showDryRun(session, singleWrites(planned), { skipped, ...figures }, notes);
-  session.show({
-    json: { [participle]: done, revision, ...(line.isOn("skip-existing") && { skipped }), ...figures },
-    simple: () => [
-      `${verb === "copy" ? "Copied" : "Renamed"} ${plural(done, "key")}${done === 0 ? "" : ` at revision ${revision}`}`,
-      ...(skipped === locks ? [] : [`Skipped ${plural(skipped - locks, "existing key")}`]),
-      ...notes,
-    ],
-  });
+  const counts = { done, skipped: selected - done, locks };
+  if (!line.isOn("dry-run")) return showResult(session, verb, counts, revision);
+  const { figures, notes } = skippedLocks(counts);
+  return showDryRun(session, singleWrites(planned), { skipped: counts.skipped, ...figures }, notes);
 }
 
 /** After the first write, {@link applyAll} explains the error instead. */
