@@ -18,7 +18,7 @@ const crowdedSlowSecondsMax = 3;
 
 /**
  * Slow clients may keep this share of the budget, and the largest request gets the rest. The kernel's buffers can hide the
- * progress of a steady download for many seconds, so a client that seems slow is disconnected only if it is in the way.
+ * progress of a steady download for many seconds, so a client that seems slow is disconnected only above this share.
  */
 const slowShare = 0.25;
 /** A waiting request holds its connection, and one read from its socket if it has a body. */
@@ -27,7 +27,7 @@ const socketReadBytesMax = 512 * 1024;
 /** A client with fewer waiting requests of one size class may add one even if the queues are full. */
 const lightQueueLength = 8;
 
-/** The connection to a client, as far as it shows that the client delays its request. */
+/** The state of a client's connection that is needed to detect a slow client. */
 export interface ClientConnection {
   /** Whether the request cannot continue until the client sends or reads more. */
   readonly waitsForClient: boolean;
@@ -36,7 +36,7 @@ export interface ClientConnection {
   close(): void;
 }
 
-/** For whom memory is reserved. */
+/** The owner of a reservation. */
 export interface Holder {
   readonly caller: Caller;
   readonly remote?: string | undefined;
@@ -46,7 +46,7 @@ export interface Holder {
 }
 
 export interface Reservation extends Disposable {
-  /** Returns all but `bytes` to the budget. */
+  /** Reduces the reservation to `bytes`, if it is larger. */
   shrink(bytes: number): void;
   /** May be called more than once. */
   release(): void;
@@ -92,11 +92,11 @@ function exhausted(): Problem {
 
 export class MemoryBudget {
   readonly #reserved: ByteBudget;
-  /** By account. The first queue has the next turn. */
+  /** The waiting requests of each client and size class. The first queue is served next. */
   readonly #queues = new Map<string, Set<Waiter>>();
-  /** The reservations that a slow client can prolong. */
+  /** The reservations that have a connection, and so can be held by a slow client. */
   readonly #supervised = new ChurnMap<Reservation, Progress>();
-  /** What the waiting requests hold, and what they ask for. */
+  /** The memory that the waiting requests use now, and the memory that they want to reserve. */
   #queueBytes = 0;
   #demandBytes = 0;
   #timer: ReturnType<typeof setInterval> | undefined;
@@ -236,7 +236,7 @@ export class MemoryBudget {
       progress.slowSeconds = isSlow ? progress.slowSeconds + 1 : 0;
       if (isSlow) slow.push(progress);
     }
-    // Those that made progress most recently may stay.
+    // The clients that made progress most recently keep their connections.
     let keptBytes = 0;
     for (const { connection, heldBytes, slowSeconds } of slow.sort((a, b) => a.slowSeconds - b.slowSeconds)) {
       if (slowSeconds < secondsMax) continue;

@@ -26,7 +26,7 @@ const bytesBySize = {
 /** The most memory that a request holds at a time: one of the named sizes, or a number of bytes. */
 export type MemorySize = keyof typeof bytesBySize | number;
 
-/** The declaration of an operation, page or action. A function gets what is known before the body is read. */
+/** The `memory` field of an operation, page or action. A function is called before the body is read. */
 export type MemoryNeed<Input> = MemorySize | ((input: Input) => MemorySize);
 
 /** A body is copied while it is received, decoded and written to the log. Parsing JSON or a form makes more copies. */

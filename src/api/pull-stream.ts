@@ -11,7 +11,7 @@ import type { StreamMemory } from "./stream-memory";
 const waitingMax = 4;
 const waitingBytesMax = 1024 ** 2;
 
-/** Services encode their large responses, so the others count as empty. */
+/** The size of an encoded message. Messages that are not encoded are small, and count as 0. */
 function bytesOf(message: unknown): number {
   return message instanceof EncodedMessage ? message.chunks.reduce((sum, { length }) => sum + length, 0) : 0;
 }
@@ -77,7 +77,7 @@ export class PullStream<Input extends DescMessage, Output extends DescMessage> i
     this.#wakeRequests?.();
   }
 
-  /** Slowing down writes helps a stream that waits for memory no more than one that waits for its client. */
+  /** Also true while the stream waits for memory, so that the member does not slow down writes for it. */
   waitsForClient(): boolean {
     return this.memory?.waiting !== undefined || this.isConsumerBlocked();
   }

@@ -106,14 +106,14 @@ export function memoryLimitsOf(memoryBytes: number) {
     watchersBytesMax: Math.floor(memoryBytes / 4),
     /** The memory that the running requests of REST and the console reserve together (`api/memory-needs.ts`). */
     requestMemoryBytesMax: quarterBytes,
-    /** The same for the events that REST watches are sending, and again for those of the other APIs. */
+    /** The memory of watch events that are being sent. It applies separately to REST, and to gRPC with the gateway. */
     eventMemoryBytesMax: Math.floor(quarterBytes / 2),
     recordCacheBytesMax: Math.min(64 * 1024 ** 2, Math.floor(memoryBytes / 32)),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
-    /** The memory of the connections of requests that wait for memory. They are at most half of `openRequestsMax`. */
+    /** The buffers of requests that wait for a reservation. This limits their number to half of `openRequestsMax`. */
     requestQueueBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 16)),
-    /** How many REST requests may be open, and as many watches and lock requests. It bounds the memory that is too little to reserve. */
+    /** The limit for open REST requests. Watches and lock requests are each counted separately. */
     openRequestsMax: Math.min(4_096, Math.floor(memoryBytes / (256 * 1024))),
   };
 }

@@ -67,7 +67,7 @@ export type KeyReader = (key: Uint8Array, revision?: number) => Promise<KeyValue
 
 /**
  * Returns a function that reads many keys as {@link getKey} does. After a missing key, it first looks for the next one in
- * the key index, which is several times faster than a request. Whatever may be refused is left to a request.
+ * the key index, which is several times faster than a request. A read that may be refused always uses a request.
  */
 export function keyReader(access: ServiceAccess): KeyReader {
   const { services, call } = access;

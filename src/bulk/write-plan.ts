@@ -11,14 +11,14 @@ import { PackedWrites } from "./packed-writes";
 import { type KeyReader, keyReader, type ServiceAccess } from "./store";
 
 export const planBytesMax = 64 * 1024 * 1024;
-/** A preview shows less than this of the start and the end of a value. */
+/** How much of each end of a long value is kept for the preview. */
 const listedEndBytes = 256;
 
 interface PlannedKey {
   readonly key: Uint8Array;
   readonly kind: "new" | "changed" | "deleted";
   readonly bytes: number;
-  /** The requested value, even if the key is skipped. A long one lacks its middle. Undefined for a deletion. */
+  /** The requested value, even if the key is skipped. Of a long value, only both ends are kept. Undefined for a deletion. */
   readonly value: Uint8Array | undefined;
 }
 
@@ -39,7 +39,7 @@ export interface WritePlan {
   /** The total size of the keys and values to be written. */
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
-  /** Their `bytes` is the memory that they occupy. */
+  /** `writes.bytes` is the memory that the list occupies. */
   readonly writes: WriteList & { readonly bytes: number };
   /** The first key to be written for which the user lacks write permission. */
   readonly forbidden: Uint8Array | undefined;

@@ -24,7 +24,7 @@ export const scanComparisonsMax = 200_000;
  * (`history-reader.ts`). Times are measured in scanned rows.
  */
 export const searchShare = 1 / 8;
-/** A group's first read is a search if that takes about one step at most. Otherwise a scan first samples the writes. */
+/** A group starts with an index search if its estimated cost is at most this many rows. Otherwise it starts with a scan. */
 export const firstSearchRowsMax = 1_000;
 /** No search starts that is estimated to take longer, about 30 steps, because its watcher keeps its turn meanwhile. */
 export const searchRowsMax = 32_000;
@@ -32,7 +32,7 @@ export const searchRowsMax = 32_000;
 export const searchedRowExtraCost = 2;
 /** Limit on the bytes of windows that are kept for other watchers. They are counted as for `tailBytesMax`. */
 export const cachedWindowsBytesMax = 8 * 1024 ** 2;
-/** Each cached window counts as this many more bytes, which limits their number. */
+/** Fixed overhead charged for each cached window, so that empty windows cannot fill the cache without limit. */
 export const windowOverheadBytes = 4 * 1024;
 /** If more than this many events are pending, the hub flushes them early. */
 export const pendingEventsMax = 1_000;

@@ -54,7 +54,7 @@ export class HistoryReader {
       credit = charged(savedRows, searchedRowExtraCost * countChanges(revisions));
       this.#credits.set(group, credit);
       if (next > from) return { from, entries: this.#eventsOf(revisions), next, onlyFor: group };
-      // The first revision is too large for a search.
+      // Revision `from` has too many matching changes for an index search, so fall back to a scan.
       yield;
     }
     let read = this.#history.changes(from, scanTo, revisionsMax, bytesMax);

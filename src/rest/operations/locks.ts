@@ -34,7 +34,7 @@ import { grant, leaseId, ttlField } from "./leases";
 const waitField = secondsField("waitSeconds", "How long to wait if the lock is held. Default 0.", 0, 300);
 /** A response lists at most this many of a lock's keys. */
 const contendersMax = 1_000;
-/** Turns of the event loop in which a close that has already arrived is noticed. HTTP/1.1 needs three. */
+/** How many event loop iterations to wait for a pending close event. HTTP/1.1 needs three. */
 const closeTurns = 5;
 const newKeyFix = "If this was a retry, send the request again with a new Idempotency-Key.";
 
@@ -232,7 +232,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
     });
   if (result.kind === "timed-out") throw locked(name, result.holder);
   if (result.kind === "removed")
-    throw new Problem("conflict", "The request's key was deleted from the queue of the lock.", {
+    throw new Problem("conflict", "The request was removed from the lock's wait queue.", {
       fix: mayBeRetry ? newKeyFix : "Send the request again. Use one request at a time per lease and lock.",
     });
   return json(200, {
@@ -244,7 +244,7 @@ async function acquire(request: RestRequest<unknown, unknown, LockBody>, service
   });
 }
 
-/** A member that was paused reads requests whose clients have given up. These must not write. */
+/** Throws if the client has already disconnected. After a pause, a member reads requests that have long timed out. */
 async function requireConnected(request: RestRequest<unknown, unknown, LockBody>): Promise<void> {
   for (let turn = 0; turn < closeTurns; turn++) await nextTurn();
   if (request.call().canceled) throw refuse("canceled", true);

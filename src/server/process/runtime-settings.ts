@@ -55,7 +55,7 @@ export const runtimeSettings: Readonly<Record<string, string>> = {
   // run more often than by default.
   BUN_JSC_percentCPUPerMBForFullTimer: "0.001",
   // Return freed memory to the system after a second instead of 100 ms. Under load, it is reused within that time.
-  // A small member cannot spare the 30 MB that this costs.
+  // The delay keeps about 30 MB more resident, so it stays at 100 ms if the memory limit is below 1 GiB.
   MIMALLOC_PURGE_DELAY: purgeDelayMs,
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: purgeDelayMs,
   ...heapGrowthSettings(),

@@ -1,4 +1,4 @@
-/** What is shown of a lock's holder and waiters. */
+/** The holder and waiters of a lock, as REST and the console show them. */
 import type { LeaseId } from "../../base/ids";
 
 /** The largest value that REST accepts for a lock, and shows. It keeps lists of locks small. */

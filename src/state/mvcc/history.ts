@@ -25,7 +25,7 @@ export interface SearchResult {
   readonly revisions: readonly RevisionChanges[];
   /** The revision at which to continue. It equals `from` if that revision has too many matching changes. */
   readonly next: Revision;
-  /** An estimate of the time that the search saved over {@link History.changes}, in scanned rows. May be negative. */
+  /** How much cheaper the search was than a scan, estimated as a number of rows. Negative if it cost more. */
   readonly savedRows: number;
 }
 
@@ -52,7 +52,7 @@ export interface History {
    * steps. The store may be written and compacted in between.
    */
   search(query: ChangeQuery): Generator<void, SearchResult>;
-  /** Estimates the time that {@link search} needs to find its rows, in rows that a scan reads in that time. */
+  /** Estimates the cost of {@link search}, as the number of rows that a scan could read in the same time. */
   searchCostRows(query: ChangeQuery): number;
   /**
    * The encoded KeyValue of `key` at `revision - 1`. Undefined if the key did not exist then, or if that revision is

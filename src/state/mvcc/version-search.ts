@@ -29,7 +29,7 @@ const resultBytesMax = 4 * 1024 ** 2;
 const keysPerRow = 128;
 const visitsPerRow = 8;
 
-/** Estimates the time of a search, in rows that a scan reads in that time. */
+/** Estimates the cost of a search, as the number of rows that a scan could read in the same time. */
 export function searchCostRows(index: KeyIndex, { low, high, from }: ChangeQuery): number {
   const { passed, visited } = index.estimateChanged(low, high, from - 1);
   return passed / keysPerRow + visited / visitsPerRow;
