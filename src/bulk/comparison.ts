@@ -8,7 +8,7 @@ import { refuse } from "../base/errors";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { remember } from "../service/auth/remember";
 import { type ChangeKind, prefixBounds, type Progress } from "../service/browse/key-scanner";
-import { isSame, pairsOf } from "../service/restore/revert";
+import { isSame, pairsOf } from "../service/write-back/revert";
 import type { ApiServices } from "../service/services";
 import { type PointContext, resolvePoint, resolveReadablePoint } from "../service/browse/history-point";
 import { Problem } from "../api/http/problem";

@@ -1,14 +1,14 @@
 /** Plans the writes that copy keys, rename them, or undo their changes. */
-import { pacer } from "../api/pacer";
 import { emptyBytes, fromBinaryString, toBinaryString } from "../base/bytes";
-import { protectedAmong, sizeOf, type Write, type WriteList } from "../service/kv/batches";
-import { revertOf } from "../service/restore/revert";
+import { protectedAmong, type Write } from "../service/kv/batches";
+import { type Change, planRevert } from "../service/write-back/revert";
+import type { Step } from "../service/write-back/step";
 import { isLockKey } from "../base/domain/lock-key";
 import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
 import { UniqueKeys } from "./packed-keys";
 import { countSelected, selectedKeys, selectedKeysMax, type Selection, tooManyKeys } from "./selection";
-import { getKey, prefixRange, type ServiceAccess } from "./store";
+import { prefixRange, type ServiceAccess } from "./store";
 import { planWrites, type WritePlan } from "./write-plan";
 
 export interface CopyOptions {
@@ -67,45 +67,29 @@ export async function planCopy(
       });
 }
 
-export interface UndoPlan extends WritePlan {
-  /** The number of keys that are skipped because they were modified after `sides.after`. */
-  readonly modifiedSince: number;
-  /** The number of keys that are skipped because their lease has expired, or the user may not use it. */
-  readonly withoutLease: number;
-  /** The number of keys that are skipped because they may be locks. */
-  readonly locks: number;
-}
-
 /** Plans the writes that revert `keys`, or by default all keys that differ, to their state at `sides.before`. */
 export async function planUndo(
   access: ServiceAccess,
   sides: Sides,
   keys?: readonly Uint8Array[],
-): Promise<UndoPlan> {
-  const { services, call } = access;
+): Promise<WritePlan> {
   const all =
     keys === undefined ? await differencesOf(access, sides, "", selectedKeysMax, Infinity) : undefined;
   if (all?.next !== undefined) throw tooManyKeys();
-  let [modifiedSince, withoutLease, locks] = [0, 0, 0];
-  async function* wanted(): AsyncGenerator<Write> {
-    const pace = pacer();
+  async function* changes(): AsyncGenerator<Change> {
     for (const item of all?.items ?? keys!.map((key) => ({ key: toBinaryString(key) }))) {
       const key = fromBinaryString(item.key);
-      await pace();
-      const old = await oldOf(access, sides.before, item);
-      const { modRevision: base = 0n, lease: leaseNow } = (await keyAt(access, sides.after, key)) ?? {};
-      const revert = await revertOf({ key, old, base, leaseNow }, (id) =>
-        services.browser.leases.may(id, "write", call),
-      );
-      if (((await getKey(access, key)).kv?.modRevision ?? 0n) !== base) modifiedSince++;
-      else if (revert === "expired") withoutLease++;
-      else if (revert === "lock") locks++;
-      else yield revert;
+      const [old, after] = [await oldOf(access, sides.before, item), await keyAt(access, sides.after, key)];
+      yield { key, old, base: after?.modRevision ?? 0n };
     }
   }
-  const plan = await planWrites(access, wanted(), true, { isUndo: true });
-  return { ...plan, modifiedSince, withoutLease, locks };
+  const steps = planRevert(changes(), access.services.browser.storeOf(access.call));
+  return planWrites(access, steps, true, { isUndo: true });
 }
+
+/** Plans the step of `planVersion`. */
+export const planStep = (access: ServiceAccess, step: Step): Promise<WritePlan> =>
+  planWrites(access, [step], true, { isUndo: true });
 
 /** Returns the protected prefixes under which `writes` would delete a key. All such keys must start with `prefix`. */
 export function guardsOf(
@@ -115,16 +99,4 @@ export function guardsOf(
 ): Promise<string[]> {
   const { key, rangeEnd } = prefixRange(prefix);
   return protectedAmong(services.protection.covering(key, rangeEnd), writes);
-}
-
-export const sizeOfAll = (writes: Iterable<Write>): number =>
-  Iterator.from(writes).reduce((sum, write) => sum + sizeOf(write), 0);
-
-export function fitsOneTransaction({ services }: ServiceAccess, writes: WriteList): boolean {
-  const operations = writes.length * (writes.at(0)?.source === undefined ? 1 : 2);
-  if (writes.length === 1) return true;
-  // The count is checked first, because adding up the sizes of a long list would block the event loop.
-  return (
-    services.browser.fitsOneStep(operations, 0) && services.browser.fitsOneStep(operations, sizeOfAll(writes))
-  );
 }

@@ -1,21 +1,26 @@
-/** Applies planned writes in a background job. */
+/** Applies planned writes: in one transaction, or in a background job. */
 import { refuse } from "../base/errors";
-import type { TxnRequest } from "../proto/gen/etcd/rpc_pb";
+import { fromBinaryString } from "../base/bytes";
 import type { JobView } from "../service/jobs";
-import { Tally, type WriteList, writeAll } from "../service/kv/batches";
+import { sizeOfAll, txnOf } from "../service/kv/batches";
+import { requireActive } from "../service/write-back/member-store";
+import type { ObjectsResult } from "../service/write-back/tally";
+import { WriteBack } from "../service/write-back/write-back";
 import { plainLine } from "../values/visible";
+import { type PlannedWrites, stepsOf } from "./planned-objects";
 import type { ServiceAccess } from "./store";
 
+const namedKeysMax = 20;
 const kind = "write keys";
 /** A batch is copied while it is encoded, replicated and applied. */
 const batchMemoryBytes = 8 * 1024 ** 2;
 
-export interface WriteJobResult {
+export interface WriteJobResult extends ObjectsResult {
   readonly written: number;
   /** The number of keys that were skipped because they changed after the plan was made. */
   readonly conflicts: number;
   readonly firstConflicts: readonly string[];
-  /** The number of keys that the plan left out, unless the response reports them, or whose lease has expired since. */
+  /** The number of keys that the plan left out, unless the response reports them, or whose lease has expired since, and Leases. */
   readonly skipped?: number;
   readonly revision: string;
 }
@@ -26,9 +31,31 @@ interface WriteJobOptions {
   readonly isAttended?: boolean;
 }
 
+/** Objects need the order and the pause of `WriteBack`, unless there is only one and no rule applies to it. */
+export function isAtomic(
+  { services: { browser } }: ServiceAccess,
+  { writes, objects }: PlannedWrites,
+): boolean {
+  if (objects !== undefined)
+    return writes.length === 1 && objects.forecast.written === 1 && objects.forecast.notes.length === 0;
+  const operations = writes.length * (writes.at(0)?.source === undefined ? 1 : 2);
+  if (writes.length === 1) return true;
+  // The count is checked first, because adding up the sizes of a long list would block the event loop.
+  return browser.fitsOneStep(operations, 0) && browser.fitsOneStep(operations, sizeOfAll(writes));
+}
+
+/** Requires {@link isAtomic}. Returns the revision, or undefined if a key has changed, and nothing was written. */
+export async function writeAtomically(
+  { services, call }: ServiceAccess,
+  { writes }: PlannedWrites,
+): Promise<number | undefined> {
+  const { response, revision } = await services.browser.writeInOneStep(txnOf(writes), call);
+  return response.succeeded ? revision : undefined;
+}
+
 export function startWriteJob(
   { services, call }: ServiceAccess,
-  writes: WriteList & { readonly bytes?: number },
+  plan: PlannedWrites,
   { skipped, isAttended = false }: WriteJobOptions = {},
 ): JobView<WriteJobResult> {
   // After a failed job, a client would have to assume that some keys were written.
@@ -36,20 +63,27 @@ export function startWriteJob(
   if (readOnly !== undefined) throw refuse(readOnly);
   return services.jobs.start(kind, call, async (context): Promise<WriteJobResult> => {
     // Planning took most of the memory. A job can last long, and should not keep other requests waiting.
-    if (writes.bytes !== undefined) context.memory?.shrink(writes.bytes + batchMemoryBytes);
-    const tally = new Tally();
-    const commit = async (txn: TxnRequest): Promise<boolean> => {
-      if (isAttended) await services.jobs.untilPolled(context);
-      if (context.canceled) throw refuse("canceled");
-      return (await services.browser.writeInOneStep(txn, context)).response.succeeded;
-    };
+    const { writes, objects } = plan;
+    if (writes.bytes !== undefined && objects === undefined)
+      context.memory?.shrink(writes.bytes + batchMemoryBytes);
+    const run: WriteBack = new WriteBack(services.browser.storeOf(context), {
+      ignoresObjects: objects === undefined,
+      async checkpoint() {
+        if (isAttended) await services.jobs.untilPolled(context);
+        requireActive(context);
+      },
+      onProgress: () => context.progress(run.tally.written, writes.length),
+    });
     context.progress(0, writes.length);
-    await writeAll(writes, commit, tally, () => context.progress(tally.written, writes.length));
+    const tally = await run.write(stepsOf(writes, objects?.unwritten));
+    const { modified, expired, live } = tally.groups;
+    const unwritten = expired.count + live.count;
     return {
       written: tally.written,
-      conflicts: tally.modified,
-      firstConflicts: tally.firstModified.map((key) => plainLine(key)),
-      ...((skipped !== undefined || tally.expired > 0) && { skipped: (skipped ?? 0) + tally.expired }),
+      conflicts: modified.count,
+      firstConflicts: modified.first.slice(0, namedKeysMax).map((key) => plainLine(fromBinaryString(key))),
+      ...((skipped !== undefined || unwritten > 0) && { skipped: (skipped ?? 0) + unwritten }),
+      ...tally.objectsResult,
       revision: String(services.store.revision),
     };
   });

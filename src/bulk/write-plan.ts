@@ -4,10 +4,12 @@ import type { QuotaError } from "../base/errors";
 import { bytesOf, plural, written } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { singleWrites, sizeOf, type Write, type WriteList } from "../service/kv/batches";
+import type { Skip, Step } from "../service/write-back/step";
 import { Problem } from "../api/http/problem";
 import { plainLine } from "../values/visible";
 import { garbageCollector } from "./garbage";
 import { PackedWrites } from "./packed-writes";
+import { FoundObjects, type PlannedWrites } from "./planned-objects";
 import { type KeyReader, keyReader, type ServiceAccess } from "./store";
 
 export const planBytesMax = 64 * 1024 * 1024;
@@ -23,7 +25,7 @@ interface PlannedKey {
 }
 
 /** The result of comparing the requested writes with the store. */
-export interface WritePlan {
+export interface WritePlan extends PlannedWrites {
   /** The revision of the store at the comparison. */
   readonly revision: number;
   readonly created: number;
@@ -36,10 +38,11 @@ export interface WritePlan {
   readonly conflicts: number;
   /** Number of keys with a lease that are overwritten without one, as a put without a lease does. */
   readonly detached: number;
+  /** Number of keys that the planner of a revert has skipped, by reason. */
+  readonly skips: Readonly<Record<Skip, number>>;
   /** The total size of the keys and values to be written. */
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
-  /** `writes.bytes` is the memory that the list occupies. */
   readonly writes: WriteList & { readonly bytes: number };
   /** The first key to be written for which the user lacks write permission. */
   readonly forbidden: Uint8Array | undefined;
@@ -51,7 +54,7 @@ export interface WritePlan {
  * A requested write. It succeeds only if the key's mod revision is still `base`.
  * If `base` is absent, `planWrites` uses the key's current mod revision.
  */
-type Wanted = Omit<Write, "base"> & { readonly base?: bigint | undefined };
+type Wanted = Omit<Step, "base"> & { readonly base?: bigint | undefined };
 
 interface PlanOptions {
   /** How many keys the plan lists. */
@@ -83,11 +86,16 @@ export async function planWrites(
   const collectGarbage = garbageCollector("young");
   const read = keyReader(access);
   const first: PlannedKey[] = [];
-  const writes = new PackedWrites();
+  const [writes, objects] = [new PackedWrites(), new FoundObjects()];
+  const skips = { kept: 0, live: 0, modified: 0, expired: 0, lock: 0 };
 
   /** Counts a key, and lists it if it is among the first that differ. Returns whether it needs a write. */
   async function tally(wanted: Wanted, current: KeyValue | undefined): Promise<boolean> {
-    const { key, value, source } = wanted;
+    const { key, value, source, skip } = wanted;
+    if (skip !== undefined) {
+      skips[skip]++;
+      return false;
+    }
     const kind = differenceOf(current, wanted);
     if (kind === undefined) {
       counts.same++;
@@ -116,7 +124,9 @@ export async function planWrites(
     await pace();
     const kv = await read(wanted.key);
     collectGarbage(wanted.key.length + (kv?.value.length ?? 0));
-    if (!(await tally(wanted, kv))) continue;
+    const isWritten = await tally(wanted, kv);
+    objects.add(wanted, kv, isWritten);
+    if (!isWritten) continue;
     bytes += wanted.key.length + (wanted.value?.length ?? 0);
     if (bytes > planBytesMax) {
       throw new Problem("too-large", "The keys and values exceed 64 MiB.", {
@@ -132,6 +142,8 @@ export async function planWrites(
   return {
     revision,
     ...counts,
+    skips,
+    objects: await objects.planned(access, writes),
     bytes,
     first,
     writes,
@@ -182,10 +194,9 @@ function dropsLease(current: KeyValue | undefined, { value, lease = 0n }: Wanted
 }
 
 /** What a preview says about effects that its list of keys does not show. */
-export function planWarnings({ detached }: WritePlan): string[] {
-  return detached === 0
-    ? []
-    : [`Overwriting removes the lease of ${plural(detached, "key")}, which will then not expire.`];
+export function planWarnings({ detached, objects }: WritePlan): string[] {
+  const detachedText = `Overwriting removes the lease of ${plural(detached, "key")}, which will then not expire.`;
+  return [...(detached === 0 ? [] : [detachedText]), ...(objects?.forecast.notes ?? [])];
 }
 
 /**

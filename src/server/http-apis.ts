@@ -131,7 +131,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
   const requiresAuth = options.managed?.isSecure === true;
-  const previews = new Previews({ member, kv: services.kv, jobs, snapshots, restores, requiresAuth });
+  const previews = new Previews({ member, jobs, snapshots, restores, requiresAuth });
   const restServices = {
     ...services,
     store: member.state,
@@ -164,7 +164,7 @@ export function createHttpApis(parts: HttpApiParts) {
     relay: new Relay(member),
     restores,
     previews,
-    undeletes: new Undeletes({ member, kv: services.kv, jobs, previews, backups }),
+    undeletes: new Undeletes({ member, jobs, previews, backups }),
   };
   reportPriorityTransfers(member, parts.audit, parts.metrics, log);
   const access = new AdminAccess(() => guard.adminToken(), logins);

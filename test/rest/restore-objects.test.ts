@@ -1,5 +1,6 @@
-/** End-to-end tests of restoring Kubernetes objects. The unit tests are in `src/service/restore/write-back.test.ts`. */
+/** End-to-end tests of restoring Kubernetes objects. The unit tests are in `src/service/write-back/write-back.test.ts`. */
 import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { join } from "node:path";
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, type Server, startKeelson } from "../tools/server";
@@ -126,19 +127,53 @@ test.each(ways)("%s separates unrelated objects, and writes encrypted ones last"
   expect(restored[encrypted]).toBeGreaterThan(Math.max(restored[secret]!, restored[owner]!));
 });
 
-test("the preview warns if a claim is overwritten or deleted", async () => {
-  const [older, newer] = ["a", "b"].map((name) => `${prefix}persistentvolumeclaims/shop/${name}`) as [
-    string,
-    string,
-  ];
-  await put(older);
-  const line = `restore --dry-run --to-revision ${await revisionNow()} --prefix ${prefix}`;
-  const warns = async (flags = "") => (await run(line + flags)).out.includes("reclaim policy to Retain");
-  await api.ok("DELETE", pathOf(older));
-  await put(newer);
-  expect([await warns(), await warns(" --keep-added")]).toEqual([true, false]);
-  await put(older, { uid: "another" });
-  expect(await warns(" --keep-added")).toBe(true);
+test.each(["", " --keep-added"])(
+  "restore%s does not replace a claim whose volume would be erased",
+  async (flags) => {
+    const [claim, volume] = [`${prefix}persistentvolumeclaims/shop/data`, `${prefix}persistentvolumes/new`];
+    await put(claim, { uid: "old" });
+    const at = await revisionNow();
+    await put(claim, { spec: { volumeName: "new" } });
+    const claimRef = { namespace: "shop", name: "data", uid: claim };
+    await put(volume, { spec: { persistentVolumeReclaimPolicy: "Delete", claimRef } });
+    const before = await revisions();
+    const scope = flags === "" ? `${prefix}persistentvolumeclaims/` : prefix;
+    expect(await run(`restore --yes --to-revision ${at} --prefix ${scope}${flags}`)).toMatchObject({
+      code: 3,
+      out: expect.stringMatching(/^skip +\S+\/data$/m),
+      error: expect.stringContaining(`first set the reclaim policy of ${volume} to Retain`),
+    });
+    expect(await revisions()).toEqual(before);
+  },
+);
+
+test("REST's undo, an import and a copy do not write a Delete volume without its claim", async () => {
+  const [volume, copy] = [`${prefix}persistentvolumes/data`, `${prefix}copy`];
+  const claimRef = { namespace: "shop", name: "data", uid: "gone" };
+  const value = objectJson(volume, { spec: { persistentVolumeReclaimPolicy: "Delete", claimRef } });
+  for (const key of [copy, volume]) await api.ok("PUT", pathOf(key), value);
+  const from = await revisionNow();
+  await api.ok("DELETE", pathOf(volume));
+  const withheld = { written: 0, dependents: 1, firstDependents: [volume] };
+  expect(await api.run("/keys/undo", { prefix, from })).toMatchObject(withheld);
+  expect(await api.run("/keys/copy", { key: copy, to: volume })).toMatchObject(withheld);
+  const file = join(scratchDir("import"), "keys.json");
+  await Bun.write(file, JSON.stringify({ [volume]: value }));
+  for (const line of [`import --yes ${file}`, `ctl copy ${copy} ${volume}`])
+    expect(await run(line)).toMatchObject({ code: 3, error: expect.stringContaining("claim is missing") });
+  expect(Object.keys(await revisions())).toEqual([copy]);
+});
+
+test("REST's undo stays atomic for ordinary keys below a slash", async () => {
+  await api.ok("PUT", pathOf(`${prefix}a`), "1");
+  const from = await revisionNow();
+  for (const name of ["a", "b", "c"]) await api.ok("PUT", pathOf(prefix + name), "2");
+  const before = Number(await revisionNow());
+  expect(await api.ok("POST", "/keys/undo", { prefix, from })).toMatchObject({
+    atomic: true,
+    written: "3",
+    revision: String(before + 1),
+  });
 });
 
 test("ctl restore writes the dependents of an owner that exceeds the request limit", async () => {

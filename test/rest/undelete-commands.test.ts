@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { refuse } from "../../src/base/errors";
 import { splitLine } from "../../src/command/completion/shell-words";
-import { KvService } from "../../src/service/kv/kv";
+import { WriteBack } from "../../src/service/write-back/write-back";
 import { scratchDir } from "../tools/server";
 import { runCommand } from "./commands";
 import { at, RestHarness } from "./harness";
@@ -128,7 +128,7 @@ test("a run that fails says how to finish it", async () => {
   await Bun.sleep(5);
   await remove("app/");
   {
-    using _ = spyOn(KvService.prototype, "txnResponse").mockImplementation(() =>
+    using _ = spyOn(WriteBack.prototype, "write").mockImplementation(() =>
       Promise.reject(refuse("canceled")),
     );
     expect(await keelson("undelete app/a --yes")).toMatchObject({

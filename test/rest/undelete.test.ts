@@ -255,7 +255,7 @@ test("a prefix is needed if several API servers have the namespace, and a time i
   for (const key of keys) await member.remove(key);
   expect(await failureOf(open({ namespace: "bank" }))).toContain("specify a time before the deletion");
   expect(await open({ namespace: "bank", at: revision })).toMatchObject({
-    create: keys.map((key) => ({ key })),
+    create: keys.toReversed().map((key) => ({ key })),
     warnings: [expect.stringContaining("as they were at the chosen point")],
   });
 });

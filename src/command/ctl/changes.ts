@@ -7,21 +7,23 @@ import { join } from "node:path";
 import { isatty } from "node:tty";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { isTooLarge, txnOf, type Write } from "../../service/kv/batches";
-import { releasedLockText, type Revert, revertOf, withoutLeaseWarning } from "../../service/restore/revert";
+import { planVersion, releasedLockText, withoutLeaseWarning } from "../../service/write-back/revert";
+import { WriteBack } from "../../service/write-back/write-back";
 import { brokenSyntax, describeFault } from "../../values/broken-syntax";
 import { bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
 import { readLine } from "../framework/input";
-import { outputStream } from "../framework/output";
+import { complain, outputStream } from "../framework/output";
+import { safe } from "../inspect/screen";
+import { RemoteStore } from "../remote-store";
 import { newerKeysLines } from "../restore/scope";
 import { catchInterrupts } from "./child";
-import { keysAt } from "./comparison";
+import { keysAt, type Pair } from "./comparison";
 import { badArguments, errorText } from "./failure";
-import { pointAt } from "./history-point";
+import { type Point, pointAt } from "./history-point";
 import { type Session, warn } from "./session";
-import { requireClaim } from "./object-undo";
-import { showDryRun } from "./steps";
-import { hasLease, undo, undoOnMember } from "./undo";
+import { requireComplete, showDryRun } from "./steps";
+import { tooLarge, undo, UndoStore } from "./undo";
 
 const newline = 0x0a;
 
@@ -48,21 +50,6 @@ function showWrite(session: Session, key: Uint8Array, verb: string, revision: bi
     json: { key, changed, revision },
     simple: () => [changed ? `${verb} ${quote(key)} as revision ${revision}` : `${quote(key)} is unchanged`],
   });
-}
-
-/** The write that brings back a deleted key. */
-async function recreationOf(
-  session: Session,
-  old: Pick<KeyValue, "key" | "value" | "lease">,
-): Promise<Revert> {
-  const { key } = old;
-  const revert = await revertOf(
-    { key, old, base: 0n, leaseNow: undefined },
-    (id) => hasLease(session, id),
-    true,
-  );
-  if (typeof revert === "string") throw new Error(`cannot restore ${quote(key)}: ${releasedLockText}`);
-  return revert;
 }
 
 export async function restore(session: Session): Promise<void> {
@@ -92,25 +79,42 @@ export async function restore(session: Session): Promise<void> {
     throw new Error(
       `${quote(key)} did not exist at revision ${point.revision}; run "keelson ctl history" to list its versions`,
     );
-  await requireClaim(session, key, past.value);
-  const recreation = current === undefined ? await recreationOf(session, past) : undefined;
-  const write = recreation ?? replacing(key, current, past.value);
-  async function retryOnMember(error: unknown): Promise<bigint> {
-    if (!isTooLarge(error)) throw error;
-    // The member would also restore the lease, which this form of the command must not do.
-    if (write!.lease !== past!.lease)
-      throw new Error(`${quote(key)} is too large to send; use "keelson restore --only-key"`);
-    return (await undoOnMember(session, key, [point, header!])) ?? Promise.reject(conflict(key));
-  }
-  if (line.isOn("dry-run"))
-    showDryRun(session, write ? [write] : [], {}, newerKeysLines({ kind: "key", name: key }, true));
-  else showWrite(session, key, "Restored", await commit(session, write).catch(retryOnMember));
-  if (recreation?.dropsLease) warn(withoutLeaseWarning);
-  else if (current !== undefined && current.lease !== past.lease)
+  await restoreVersion(session, past, current, [point, header!]);
+  if (current !== undefined && current.lease !== past.lease)
     warn(
       `the key had ${past.lease === 0n ? "no" : "a different"} lease at revision ${point.revision}, and ` +
         `${current.lease === 0n ? "remains without one" : "keeps its current one"}; to restore the lease as well, pass --rev ${line.text("rev")}..`,
     );
+}
+
+async function restoreVersion(
+  session: Session,
+  past: Pair,
+  current: KeyValue | undefined,
+  points: readonly [Point, Point],
+): Promise<void> {
+  const { key } = past;
+  const remote = new RemoteStore(session);
+  const step = await planVersion(past, current?.modRevision ?? 0n, remote);
+  if (step.skip === "lock") throw new Error(`cannot restore ${quote(key)}: ${releasedLockText}`);
+  const steps = replacing(key, current, past.value) === undefined ? [] : [step];
+  const forecast = await new WriteBack(remote).forecast(steps);
+  const refusal = forecast.refusal;
+  if (refusal !== undefined) throw new Error(`cannot restore ${quote(key)}: ${refusal}`);
+  for (const note of forecast.notes) complain(safe(note));
+  if (session.line.isOn("dry-run"))
+    showDryRun(session, steps, {}, newerKeysLines({ kind: "key", name: Buffer.from(key) }, true));
+  else {
+    // The member would also restore the lease, which this form of the command must not do.
+    const store = (step.lease ?? 0n) === past.lease ? new UndoStore(session, points) : remote;
+    const tally = await new WriteBack(store).write(steps).catch((error: unknown) => {
+      throw isTooLarge(error) ? tooLarge(key) : error;
+    });
+    if (tally.skipped > 0) throw conflict(key);
+    showWrite(session, key, "Restored", tally.revision);
+    requireComplete(tally, 0, "restored");
+  }
+  if (step.dropsLease === true) warn(withoutLeaseWarning);
 }
 
 async function runEditor(path: string): Promise<void> {

@@ -3,7 +3,7 @@ import { prefixRange, type Range } from "../../bulk/store";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { MomentKeysJson } from "../../rest/operations/moments";
-import { isSame, pairsOf } from "../../service/restore/revert";
+import { isSame, pairsOf } from "../../service/write-back/revert";
 import { bytesOf } from "../framework/byte-text";
 import { bytesIn } from "../json-bytes";
 import { badArguments } from "./failure";

@@ -3,19 +3,23 @@ import { toBinaryString } from "../../base/bytes";
 import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
-import { inBatches, singleWrites, Tally, type Write } from "../../service/kv/batches";
-import { isSame } from "../../service/restore/revert";
+import { inBatches, singleWrites, type Write } from "../../service/kv/batches";
+import { WriteBack } from "../../service/write-back/write-back";
+import { isSame } from "../../service/write-back/revert";
 import { skippedLocksText } from "../../service/restore/wording";
 import { isLockKey } from "../../base/domain/lock-key";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
+import { complain } from "../framework/output";
+import { safe } from "../inspect/screen";
+import { RemoteStore } from "../remote-store";
 import { type Pair, rangeOf } from "./comparison";
 import { badArguments, errorText } from "./failure";
 import { notBoth } from "./keys";
 import { restClientOf } from "./rest";
 import { matcherOf } from "./search";
 import type { Session } from "./session";
-import { applyAll, checkProtection, readAll, showDryRun } from "./steps";
+import { applyAll, checkProtection, requireComplete, showDryRun, writesAmong } from "./steps";
 import { requestOperation } from "../rest-operations";
 
 type Verb = "copy" | "rename";
@@ -31,7 +35,10 @@ async function writesOf(
   const { line } = session;
   const keys = sources.map(({ key }) => Buffer.concat([bytesOf(to), key.subarray(bytesOf(from).length)]));
   const skips = line.isOn("skip-existing");
-  const existing = skips || line.isOn("dry-run") ? await readAll(session, keys, !skips) : undefined;
+  const existing =
+    skips || line.isOn("dry-run")
+      ? await new RemoteStore(session).read(keys.map(toBinaryString), skips)
+      : undefined;
   return sources.flatMap(({ key, value, lease, modRevision }, at) => {
     const target = existing?.[at];
     if (skips && target !== undefined && (verb === "copy" || !isSame(target, sources[at]))) return [];
@@ -123,36 +130,51 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
   if (verb === "rename" && isPrefix && total > 0)
     await checkProtection(session, rangeOf({ name: from, isPrefix }), writes());
   if (total > 1 || line.isOn("dry-run")) await checkQuotas(session, verb, from, to);
-  const [planned, tally] = [[] as Write[], new Tally()];
-  let revision = 0n;
-  if (line.isOn("dry-run")) {
-    // The preview needs no values, and copies the keys so that they do not keep their page in memory.
-    for await (const { key, base, source } of writes())
+  const store = new RemoteStore(session);
+  const planned: Write[] = [];
+  async function* listed(): AsyncGenerator<Write> {
+    for await (const write of writes()) {
+      // The list needs no values, and copies the keys so that they do not keep their page in memory.
+      const { source } = write;
       planned.push({
-        key,
+        ...write,
         value: bytesOf(""),
-        base,
         ...(source && { source: { ...source, key: Buffer.from(source.key) } }),
       });
-  } else {
-    const advice = overlaps
-      ? "; the prefixes overlap, so repeating the command would give a different result"
-      : `; run the command again with --${line.isOn("overwrite") ? "overwrite" : "skip-existing"} to continue`;
-    // A compaction would destroy the values of source keys that were overwritten before they were read.
-    const all = overlaps ? await Array.fromAsync(writes()) : writes();
-    revision = await applyAll(session, all, tally, { total, verb: participle, advice });
+      yield write;
+    }
   }
-  const done = planned.length + tally.written;
+  const advice = overlaps
+    ? "; the prefixes overlap, so repeating the command would give a different result"
+    : `; run the command again with --${line.isOn("overwrite") ? "overwrite" : "skip-existing"} to continue`;
+  // A compaction would destroy the values of source keys that were overwritten before they were read.
+  const tally = line.isOn("dry-run")
+    ? await new WriteBack(store).forecast(listed())
+    : await applyAll(store, overlaps ? await Array.fromAsync(writes()) : writes(), {
+        total,
+        verb: participle,
+        advice,
+      });
+  const done = tally.written + tally.groups.same.count;
   if (selected === 0)
     throw new Error(
       isPrefix
         ? `no ${matches ? "matching " : ""}keys found under ${quote(from)}`
         : `key ${quote(from)} not found`,
     );
-  const counts = { done, skipped: selected - done, locks };
-  if (!line.isOn("dry-run")) return showResult(session, verb, counts, revision);
+  const counts = { done, skipped: selected - done - tally.skipped, locks };
+  if (!line.isOn("dry-run")) {
+    showResult(session, verb, counts, tally.revision ?? 0n);
+    return requireComplete(tally, tally.skipped, participle);
+  }
+  for (const note of tally.notes) complain(safe(note));
   const { figures, notes } = skippedLocks(counts);
-  return showDryRun(session, singleWrites(planned), { skipped: counts.skipped, ...figures }, notes);
+  return showDryRun(
+    session,
+    singleWrites(writesAmong(planned, tally)),
+    { skipped: counts.skipped, ...figures },
+    notes,
+  );
 }
 
 /** After the first write, {@link applyAll} explains the error instead. */

@@ -1,8 +1,9 @@
 /** `del --find` and `del --dry-run`: lists the keys first, and deletes only those that have not changed since. */
 import { plural } from "../../base/text/format";
 import { pagesOf } from "../../client/pages";
-import { Tally, type Write } from "../../service/kv/batches";
+import type { Write } from "../../service/kv/batches";
 import { withProgress } from "../framework/progress";
+import { RemoteStore } from "../remote-store";
 import { badArguments } from "./failure";
 import { deleteRequest, notBoth } from "./keys";
 import { matcherOf } from "./search";
@@ -33,6 +34,10 @@ export async function deleteMatches(session: Session): Promise<void> {
     await checkProtection(session, { key: start, rangeEnd }, writes);
     await confirmWrites(session, writes, `Delete ${plural(writes.length, "key")}?`);
   }
-  await applyAll(session, writes, new Tally(), { total: writes.length, verb: "deleted" });
+  await applyAll(new RemoteStore(session), writes, {
+    total: writes.length,
+    verb: "deleted",
+    ignoresObjects: true,
+  });
   session.show({ json: { deleted: writes.length }, simple: () => [String(writes.length)] });
 }

@@ -2,22 +2,19 @@
 import { refusals, StoreError } from "../../base/errors";
 import { countOf, plural } from "../../base/text/format";
 import { unchanged } from "../../bulk/store";
-import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
-import {
-  isTooLarge,
-  protectedAmong,
-  type Tally,
-  withinRate,
-  type Write,
-  writeAll,
-} from "../../service/kv/batches";
+import { type Many, protectedAmong, withinRate, type Write } from "../../service/kv/batches";
+import type { Store } from "../../service/write-back/store";
+import { objectWarnings, type Tally } from "../../service/write-back/tally";
+import type { Step } from "../../service/write-back/step";
+import { WriteBack } from "../../service/write-back/write-back";
 import { confirmationOf, confirmedBy } from "../../state/safeguards/protected-prefixes";
 import { bytesOf } from "../framework/byte-text";
 import { confirm } from "../framework/confirm";
 import { complain } from "../framework/output";
 import { quote } from "../framework/go-text";
 import { withProgress } from "../framework/progress";
-import type { Pair } from "./comparison";
+import { Failure } from "../framework/failure";
+import { safe } from "../inspect/screen";
 import { errorText } from "./failure";
 import { confirmation } from "./keys";
 import type { Session } from "./session";
@@ -25,72 +22,54 @@ import { deleteOperation } from "./txn";
 
 const previewedKeysMax = 20;
 
-/** Reads one batch of keys in one transaction. */
-export async function readAll(
-  session: Session,
-  keys: readonly Uint8Array[],
-  keysOnly: boolean,
-): Promise<(Pair | undefined)[]> {
-  const success = keys.map((key) => ({
-    request: { case: "requestRange" as const, value: { key, keysOnly } },
-  }));
-  const { responses } = await withinRate(() => session.call("txn", { success }));
-  return responses.map(({ response }) => (response.value as RangeResponse).kvs[0]);
+/** The exit code if keys were skipped, as in `keelson restore`. */
+const skippedExitCode = 3;
+
+interface ApplyOptions {
+  readonly total: number;
+  readonly verb: string;
+  /** Whether a key that another client has changed is skipped, instead of being an error. */
+  readonly skipsModified?: boolean;
+  readonly advice?: string;
+  readonly ignoresObjects?: boolean;
 }
 
-/**
- * Applies the writes with a progress bar, and returns the last revision. An error says how many keys were written. A key
- * that another client has changed is skipped if `skipsModified` is set, and is an error otherwise.
- */
+/** Applies the steps with a progress bar. An error says how many keys were written. */
 export function applyAll(
-  session: Session,
-  writes: Iterable<Write> | AsyncIterable<Write>,
-  tally: Tally,
-  {
-    total,
-    verb,
-    skipsModified = false,
-    advice = "",
-    writeLarge,
-    write = writeAll,
-  }: {
-    total: number;
-    verb: string;
-    skipsModified?: boolean;
-    advice?: string;
-    /** Writes a key that is too large to send. Returns the revision, or undefined if the key has been changed. */
-    writeLarge?: (key: Uint8Array) => Promise<bigint | undefined>;
-    write?: typeof writeAll;
-  },
-): Promise<bigint> {
-  let revision = 0n;
-  async function revisionOf(txn: TxnRequest): Promise<bigint | undefined> {
+  store: Store,
+  steps: Many<Step>,
+  { total, verb, skipsModified = false, advice = "", ignoresObjects = false }: ApplyOptions,
+): Promise<Tally> {
+  return withProgress(async (report) => {
+    const run: WriteBack = new WriteBack(store, {
+      ignoresObjects,
+      onProgress() {
+        if (!skipsModified && run.tally.groups.modified.count > 0)
+          throw new Error("another client changed one of the keys");
+        report(run.tally.written, total);
+      },
+    });
     try {
-      const { succeeded, header } = await session.call("txn", txn);
-      return succeeded ? header!.revision : undefined;
-    } catch (error) {
-      const { request } = txn.success[0]!;
-      const isSinglePut = txn.success.length === 1 && request.case === "requestPut";
-      if (writeLarge === undefined || !isSinglePut || !isTooLarge(error)) throw error;
-      return writeLarge(request.value.key);
-    }
-  }
-  const commit = async (txn: TxnRequest): Promise<boolean> => {
-    const writtenAt = await revisionOf(txn);
-    if (writtenAt === undefined && !skipsModified) throw new Error("another client changed one of the keys");
-    // Concurrent transactions can be answered in any order.
-    if (writtenAt !== undefined && writtenAt > revision) revision = writtenAt;
-    return writtenAt !== undefined;
-  };
-  return withProgress((report) => write(writes, commit, tally, () => report(tally.written, total))).then(
-    () => revision,
-    (cause: unknown) => {
-      if (tally.written === 0) throw cause;
-      const done = `${countOf(tally.written)} of ${plural(total, "key")} were ${verb}`;
+      return await run.write(steps);
+    } catch (cause) {
+      if (run.tally.written === 0) throw cause;
+      const done = `${countOf(run.tally.written)} of ${plural(total, "key")} were ${verb}`;
       throw new Error(`${errorText(cause)}; ${done}${advice || " before this error"}`, { cause });
-    },
-  );
+    }
+  });
 }
+
+/** Throws unless the run was a plain success. `skipped` is the number of wanted keys that were not written. */
+export function requireComplete(tally: Tally, skipped: number, verb: string): void {
+  const warnings = objectWarnings(tally.objectsResult);
+  for (const warning of warnings) complain(safe(warning));
+  if (skipped > 0) throw new Failure(skippedExitCode, `${plural(skipped, "key")} could not be ${verb}`);
+  if (warnings.length > 0) throw new Failure(skippedExitCode, "Kubernetes controllers must be restarted");
+}
+
+/** The steps that a forecast does not skip. */
+export const writesAmong = (steps: readonly Step[], forecast: Tally): Step[] =>
+  steps.filter(({ key, skip }) => skip === undefined && !forecast.isWithheld(key));
 
 const actionOf = ({ value, base }: Write): string =>
   value === undefined ? "delete" : base === 0n ? "add" : "change";

@@ -5,9 +5,11 @@ import { messageOf } from "../../base/errors";
 import { bytesOf, countOf, plural, written } from "../../base/text/format";
 import { formatChoices, formatTitles, importFileBytesMax } from "../../bulk/files/formats";
 import type { WriteJobResult } from "../../bulk/write-job";
+import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean, oneOf } from "../../config/flag-types";
 import type { ImportJson } from "../../rest/operations/import-export";
+import { objectWarnings } from "../../service/write-back/tally";
 import { plainLine } from "../../values/visible";
 import { withQuery } from "../backup/common";
 import { prefixQuery } from "../framework/byte-text";
@@ -18,7 +20,7 @@ import { flag, inGroup, textAs, wholeNumber } from "../framework/flag";
 import { readRest } from "../framework/input";
 import { complain, printLines } from "../framework/output";
 import { whileWaiting } from "../framework/progress";
-import { progressOf, reportFlags } from "../framework/report";
+import { progressOf, type ReportFlags, reportFlags } from "../framework/report";
 import { plainScreen, table } from "../framework/screen";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
@@ -36,8 +38,8 @@ export const importCommand = command({
   details:
     "Shows the keys and values that the file would add or change, prompts for confirmation, and writes " +
     "them in batches. Existing keys are skipped unless you pass --overwrite. Use - to read from " +
-    "standard input. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped " +
-    "because another client modified them.",
+    "standard input. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped, " +
+    "or Kubernetes controllers must be restarted.",
   notes: `Formats (detected automatically):
   json-map      {"app/port": "5432"}; nested keys are joined with /
   yaml          app/port: 5432; nested keys are joined with /
@@ -92,7 +94,7 @@ export const importCommand = command({
     };
 
     let { plan, client } = await send(flags.dryRun || !flags.yes ? { dryRun: true } : {});
-    const pending = plan.added + plan.changed - plan.skipped;
+    const pending = pendingOf(plan);
     const prompts = !flags.dryRun && !flags.yes && pending > 0;
     if (!isJson) printLines(previewLines(plan));
     else if (prompts) complain(previewLines(plan).join("\n"));
@@ -107,16 +109,7 @@ export const importCommand = command({
       ({ plan, client } = await send({ unchangedSince: plan.revision }));
     }
 
-    const job: WriteJobResult =
-      plan.job === undefined
-        ? { written: 0, conflicts: 0, firstConflicts: [], revision: plan.revision }
-        : ((await followJob(client, plan.job, {
-            what: "the import",
-            progress: progressOf(flags, "keys"),
-            ifIncomplete:
-              "keys that were already written remain, and running the command again imports the rest",
-            checkWith: "--dry-run",
-          })) as WriteJobResult);
+    const job = await resultOf(plan, client, flags);
     const conflicts = plan.conflicts + job.conflicts;
     printResult(
       flags,
@@ -125,13 +118,32 @@ export const importCommand = command({
         ? "No keys were imported."
         : `Imported ${plural(job.written, "key")} (revision ${job.revision}).`,
     );
-    if (conflicts === 0) return;
-    say(
-      `skipped ${plural(conflicts, "key")} that another client modified during the import; run the command again to review`,
-    );
-    return 3;
+    const warnings = [...objectWarnings(job), ...conflictWarnings(conflicts)];
+    for (const warning of warnings) say(safe(warning));
+    return warnings.length === 0 ? 0 : 3;
   },
 });
+
+async function resultOf(plan: ImportJson, client: RestClient, flags: ReportFlags): Promise<WriteJobResult> {
+  if (plan.job === undefined)
+    return { written: 0, conflicts: 0, firstConflicts: [], revision: plan.revision };
+  return (await followJob(client, plan.job, {
+    what: "the import",
+    progress: progressOf(flags, "keys"),
+    ifIncomplete: "keys that were already written remain, and running the command again imports the rest",
+    checkWith: "--dry-run",
+  })) as WriteJobResult;
+}
+
+const pendingOf = ({ added, changed, skipped, withheld = 0 }: ImportJson): number =>
+  added + changed - skipped - withheld;
+
+const conflictWarnings = (count: number): string[] =>
+  count === 0
+    ? []
+    : [
+        `skipped ${plural(count, "key")} that another client modified during the import; run the command again to review`,
+      ];
 
 async function readInput(path: string): Promise<Buffer> {
   if (path === "-") return readRest(importFileBytesMax);

@@ -3,12 +3,14 @@ import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import type { CopyResult } from "../../service/restore/copy-back";
-import { changedClaimsWarning, keptLocksText, lostSafeguardsText } from "../../service/restore/wording";
+import { keptLocksText, lostSafeguardsText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
+import { Failure } from "../framework/failure";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { getBody, sendRequest } from "../rest-request";
+import { requestOperation } from "../rest-operations";
 import { bytesIn } from "../json-bytes";
 import type { Opening } from "./open-preview";
 import { newerKeysLines, type Scope, scopeText } from "./scope";
@@ -65,8 +67,17 @@ export function copyRequestOf({ scope, deletesAdded, revision }: Plan): object {
 }
 
 export async function withForecast(remote: Remote, { client }: Opening, plan: Plan): Promise<Plan> {
-  // Releases before 0.3.0 report no origin, and have no dry run.
-  if (changesOf(plan) === 0 || plan.preview.origin === undefined) return plan;
+  if (plan.mode === "replace") {
+    const { status, body, problem } = await requestOperation(
+      client,
+      "GET",
+      `/previews/${plan.preview.id}/restore`,
+    );
+    // A member of release 0.8.0 has no such forecast.
+    if (body === undefined && status !== 405) throw new Failure(1, safe(String(problem?.detail)));
+    return { ...plan, ...(body && { forecast: body }) };
+  }
+  if (changesOf(plan) === 0) return plan;
   const { body } = await sendRequest(remote, {
     method: "POST",
     path: `/previews/${plan.preview.id}/copy`,
@@ -75,13 +86,7 @@ export async function withForecast(remote: Remote, { client }: Opening, plan: Pl
     client,
     timeoutMinMs: destinationTimeoutMs,
   });
-  const forecast = body as ForecastJson;
-  if (plan.mode === "keys") return { ...plan, forecast };
-  // Replacing the store restores the leases too, so it skips only locks.
-  const { locks, firstLocks = [] } = forecast;
-  return locks === undefined
-    ? plan
-    : { ...plan, forecast: { expired: 0, firstExpired: [], locks, firstLocks } };
+  return { ...plan, forecast: body as ForecastJson };
 }
 
 /** The number of keys that the restore writes, deletes, or skips because of their lease. */
@@ -110,8 +115,8 @@ export function undoLines({ revision, scope }: Plan, result: Partial<CopyResult>
 
 export function planLines(plan: Plan): string[] {
   const { preview, mode, scope, counts, rows, deletesAdded, forecast } = plan;
-  const { expired = 0, firstExpired = [], locks = 0, firstLocks = [] } = forecast ?? {};
-  const skipped = new Set([...firstExpired, ...firstLocks].map((one) => bytesIn(one, "key").toHex()));
+  const skips = skipsOf(forecast);
+  const skipped = new Set(skips.flatMap(({ first }) => first.map((one) => bytesIn(one, "key").toHex())));
   const actionOf = (row: Row): string => {
     if (skipped.has(bytesIn(row, "key").toHex())) return "skip";
     const { changed, deleted } = row.counts;
@@ -140,8 +145,9 @@ export function planLines(plan: Plan): string[] {
       ["Changed since", `${plural(counts.changed, "key")} to overwrite`],
       ["Deleted since", `${plural(counts.deleted, "key")} to recreate`],
       ["Added since", `${plural(counts.added, "key")} to ${deletesAdded ? "delete" : "keep"}`],
-      ...(expired === 0 ? [] : [["Skipped", `${countOf(expired)} of these keys (lease expired)`] as const]),
-      ...(locks === 0 ? [] : [["Skipped", `${countOf(locks)} of these keys (possibly locks)`] as const]),
+      ...skips.map(
+        ({ count, reason }) => ["Skipped", `${countOf(count)} of these keys (${reason})`] as const,
+      ),
       ["Unchanged", plural(counts.same, "key")],
     ]),
     ...(rows.length > 0 ? ["", ...keyTable] : []),
@@ -149,10 +155,24 @@ export function planLines(plan: Plan): string[] {
     "",
     ...addedKeyLines(plan),
     ...effectLines(plan),
+    ...(forecast?.notes ?? []).flatMap((note) => ["", safe(note)]),
     ...(isUnlimited ? ["", "This applies to all keys. To restore only some, pass --prefix."] : []),
     // The time of a deletion is already too late: the keys are gone at that point.
     ...(plan.point !== undefined && counts.deleted === 0 ? ["", ...undeleteHint] : []),
   ];
+}
+
+/** The groups of keys that differ, but are not written. */
+export function skipsOf(
+  forecast: Partial<ForecastJson> = {},
+): { count: number; first: ForecastJson["firstExpired"]; reason: string }[] {
+  const groups = [
+    [forecast.expired, forecast.firstExpired, "lease expired"],
+    [forecast.locks, forecast.firstLocks, "possibly locks"],
+    [forecast.withheld, forecast.firstWithheld, "unsafe for Kubernetes; see below"],
+    [forecast.live, forecast.firstLive, "Leases and events of Kubernetes"],
+  ] as const;
+  return groups.flatMap(([count = 0, first = [], reason]) => (count === 0 ? [] : { count, first, reason }));
 }
 
 function addedKeyLines({ mode, scope, counts, deletesAdded }: Plan): string[] {
@@ -177,7 +197,6 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
           : "If the key's lease has expired, the key is restored without a lease."
         : "Keys whose lease has expired are skipped.",
       ...locks,
-      ...(forecast?.changesClaims === true ? ["", changedClaimsWarning] : []),
     ];
   const { users, authEnabled } = preview.holds!;
   return [

@@ -4,8 +4,9 @@ import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
-import { withoutLeaseWarning } from "../../service/restore/revert";
-import { skippedDependentsText, skippedLocksText } from "../../service/restore/wording";
+import { withoutLeaseWarning } from "../../service/write-back/revert";
+import { skippedLocksText } from "../../service/restore/wording";
+import { type ObjectsResult, objectWarnings } from "../../service/write-back/tally";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
@@ -19,7 +20,16 @@ import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
 import { OpenPreview, skippedExitCode } from "./open-preview";
-import { changesOf, compare, copyRequestOf, type Plan, planLines, undoLines, withForecast } from "./plan";
+import {
+  changesOf,
+  compare,
+  copyRequestOf,
+  type Plan,
+  planLines,
+  skipsOf,
+  undoLines,
+  withForecast,
+} from "./plan";
 import { type Scope, scopeText } from "./scope";
 import { openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
 import { downloadFromOperation } from "../rest-operations";
@@ -108,7 +118,8 @@ class Session {
     const plan = await this.open.closingOnSignal(this.#plan(preview, withUsers));
     const isText = flags.writeOut !== "json";
     if (isText) printLines(planLines(plan));
-    const { rejection, expired = 0, locks = 0 } = plan.forecast ?? {};
+    const { rejection } = plan.forecast ?? {};
+    const skipped = skipsOf(plan.forecast).reduce((sum, { count }) => sum + count, 0);
     if (rejection !== undefined) {
       if (!isText && flags.dryRun === true) this.#report(plan, undefined, []);
       throw new Failure(1, safe(rejection));
@@ -119,7 +130,7 @@ class Session {
     if (!isText && flags.yes !== true) complain(planLines(plan).join("\n"));
     const question =
       plan.mode === "keys"
-        ? `Restore ${plural(changesOf(plan) - expired - locks, "key")}?`
+        ? `Restore ${plural(changesOf(plan) - skipped, "key")}?`
         : "Replace the whole store?";
     await this.open.closingOnSignal(confirm(flags, question));
     return plan.mode === "keys" ? this.#copy(plan) : this.#replace(plan);
@@ -195,12 +206,17 @@ class Session {
       say(
         safe(`skipped ${plural(conflicts, "key")} modified after the preview, such as ${firstConflicts[0]}`),
       );
-    if (dependents > 0)
-      say(safe(`skipped ${skippedDependentsText(dependents)}, such as ${copied.firstDependents?.[0]}`));
-    return skipped > 0 ? skippedExitCode : 0;
+    return this.#warnOfObjects(copied) || (skipped > 0 ? skippedExitCode : 0);
   }
 
-  async #replace(plan: Plan): Promise<void> {
+  /** Returns the exit code. */
+  #warnOfObjects(result: ObjectsResult): number {
+    const warnings = objectWarnings(result);
+    for (const warning of warnings) this.call.say(safe(warning));
+    return warnings.length > 0 ? skippedExitCode : 0;
+  }
+
+  async #replace(plan: Plan): Promise<number> {
     // Skip the staleness check with --yes: no one reviews the preview, and concurrent user changes would fail scripts.
     const fingerprint = this.call.flags.yes === true ? undefined : plan.preview.fingerprint;
     // A restore that succeeds may end this command's own access, before it has read the result.
@@ -217,6 +233,7 @@ class Session {
       "To undo the restore instead:",
       safe(`  keelson restore --undo ${result.restore}`),
     ]);
+    return this.#warnOfObjects(result);
   }
 
   #report(plan: Plan, result: object | undefined, lines: readonly string[]): void {

@@ -4,11 +4,10 @@ import { toBinaryString } from "../../base/bytes";
 import { countOf, plural } from "../../base/text/format";
 import type { RestClient } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
-import { Tally, type Write } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
-import { planUndelete, type Remark, type UndeletePlan } from "../../service/undelete/plan";
+import { creationsOf, planUndelete, type UndeletePlan } from "../../service/undelete/plan";
 import { planReportOf, resultOf, type UndeleteResult } from "../../service/undelete/report";
-import { createdKeysOf, writePlan } from "../../service/undelete/write";
+import { WriteBack } from "../../service/write-back/write-back";
 import { Failure } from "../framework/failure";
 import { type Report, withProgress } from "../framework/progress";
 import { progressOf, type ReportFlags } from "../framework/report";
@@ -58,38 +57,28 @@ export class IntoSource implements Destination {
 
   async write(open: OpenPreview, advice: string): Promise<UndeleteResult> {
     const { plan, versions } = await open.closingOnSignal(this.#prepare(this.#keys!));
-    const [tally, oversized] = [new Tally(), [] as Write[]];
     let exitCode: number | undefined;
     const interrupt = (signal: NodeJS.Signals): void => void (exitCode = 128 + constants.signals[signal]);
     // A second signal ends the process at once.
     for (const signal of signals) process.once(signal, interrupt);
-    let withheld: readonly Remark[];
+    let report: Report;
+    const run: WriteBack = new WriteBack(this.source, {
+      checkpoint() {
+        if (exitCode !== undefined) throw new Failure(exitCode, "the undelete was canceled");
+      },
+      onProgress: () => report(run.tally.done, plan.created.length),
+      oversizedReason: oversizedText,
+    });
     try {
-      withheld = await this.#withProgress((report) =>
-        writePlan(
-          plan,
-          {
-            read: (keys) => keys.map((key) => versions.get(key)!),
-            commit: async (txn) => {
-              if (exitCode !== undefined) throw new Failure(exitCode, "the undelete was canceled");
-              return this.source.commit(txn);
-            },
-            progress: () => report(tally.written, createdKeysOf(plan)),
-            space: () => this.source.space(),
-            oversized,
-          },
-          tally,
-        ),
-      );
+      const steps = creationsOf(plan.created.map((key) => versions.get(key)!));
+      return resultOf(plan, survivors, await this.#withProgress((own) => ((report = own), run.write(steps))));
     } catch (error) {
       const failure = this.source.failureOf(error);
-      const created = `at least ${countOf(tally.puts)} of ${plural(createdKeysOf(plan), "key")} created`;
+      const created = `at least ${countOf(run.tally.written)} of ${plural(plan.created.length, "key")} created`;
       throw new Failure(failure.exitCode, `${failure.message}; ${created}; ${advice}`);
     } finally {
       for (const signal of signals) process.off(signal, interrupt);
     }
-    const tooLarge = oversized.map(({ key }) => ({ key: toBinaryString(key), text: oversizedText }));
-    return resultOf(plan, survivors, tally, [...tooLarge, ...withheld]);
   }
 
   /** Checks and plans again, because the user may have read the preview for a long time. */
@@ -97,7 +86,7 @@ export class IntoSource implements Destination {
     await this.check.verify();
     const plan = await this.#plan(keys);
     if (plan.rejection !== undefined) throw new Failure(1, safe(plan.rejection));
-    const wanted = new Set(plan.stages.flat());
+    const wanted = new Set(plan.created);
     const versions = await this.#withProgress((report) =>
       keys.versionsOf(wanted, (done) => report(done, wanted.size)),
     );

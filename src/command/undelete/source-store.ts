@@ -11,18 +11,18 @@ import {
 } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
-import type { RangeResponse, TxnRequest } from "../../proto/gen/etcd/rpc_pb";
-import { inBatches, withinRate } from "../../service/kv/batches";
+import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
+import { withinRate } from "../../service/kv/batches";
 import type { Version } from "../../service/undelete/key-source";
 import type { Present } from "../../service/undelete/surroundings";
-import { growthBytesOf, type Space } from "../../service/restore/quota-space";
+import { growthBytesOf } from "../../service/write-back/quota-space";
+import type { Space } from "../../service/write-back/store";
 import { Failure } from "../framework/failure";
+import { RemoteStore } from "../remote-store";
 import { safe } from "../inspect/screen";
 
 type Pair = Pick<Version, "key" | "value">;
 
-/** Limits the values that are in memory at once. */
-const readKeysMax = 64;
 /** etcd's status counts a write only after its next commit, which by default comes within 100 ms. */
 const statusLagMs = 300;
 /** Within this share of the quota, an estimate of those writes is not good enough. */
@@ -30,7 +30,7 @@ const closeShare = 0.25;
 
 const pairOf = ({ key, value }: KeyValue): Pair => ({ key: toBinaryString(key), value });
 
-export class SourceStore implements Present, Disposable {
+export class SourceStore extends RemoteStore implements Present, Disposable {
   readonly url: string;
   /** What the standby knows. etcd before 3.6 reports its quota only in its metrics. */
   knownQuotaBytes: number | undefined;
@@ -39,6 +39,7 @@ export class SourceStore implements Present, Disposable {
   readonly #options: CallOptions;
 
   constructor(connection: ClientOptions, timeoutMs: number) {
+    super({ call: (name, request) => this.call(name, request) });
     this.url = connection.endpoints[0]!;
     this.#client = new GrpcClient(connection);
     this.#options = { timeoutMs, waitsWhileReceiving: true };
@@ -51,31 +52,10 @@ export class SourceStore implements Present, Disposable {
     return withinRate(() => this.#client.call(name, request, this.#options));
   }
 
-  async *read(keys: readonly string[], withValues: boolean): AsyncGenerator<Pair> {
-    for (let from = 0; from < keys.length; from += readKeysMax) {
-      const wanted = keys
-        .slice(from, from + readKeysMax)
-        .map((key) => ({ key: fromBinaryString(key), value: undefined }));
-      const found: KeyValue[] = [];
-      await inBatches(wanted, async (batch) => {
-        const success = batch.map(({ key }) => ({
-          request: { case: "requestRange" as const, value: { key, keysOnly: !withValues } },
-        }));
-        const { responses } = await this.call("txn", { success });
-        found.push(...responses.flatMap(({ response }) => (response.value as RangeResponse).kvs));
-      });
-      yield* found.map(pairOf);
-    }
-  }
-
   async *list(prefix: string): AsyncGenerator<Pair> {
     const key = fromBinaryString(prefix);
     for await (const { kvs } of pagesOf(this.#client, { key, rangeEnd: prefixRangeEnd(key) }, this.#options))
       yield* kvs.map(pairOf);
-  }
-
-  async hasLease(ID: bigint): Promise<boolean> {
-    return (await this.call("leaseTimeToLive", { ID })).TTL >= 0n;
   }
 
   async space(): Promise<Space | undefined> {
@@ -97,10 +77,10 @@ export class SourceStore implements Present, Disposable {
     return this.space();
   }
 
-  async commit(txn: TxnRequest): Promise<boolean> {
-    const { succeeded } = await this.call("txn", txn);
+  override async commit(txn: TxnRequest): Promise<bigint | undefined> {
+    const revision = await super.commit(txn);
     this.#recentWrites.push({ atMs: performance.now(), bytes: growthBytesOf(txn) });
-    return succeeded;
+    return revision;
   }
 
   /** Says that the source has failed, rather than the standby. A `Failure` already names its cause. */

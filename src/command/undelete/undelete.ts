@@ -142,7 +142,9 @@ async function undelete(open: OpenPreview, destination: Destination, call: Undel
   const result = await destination.write(open, repeatAdvice(call, deletion));
   report(result, resultText(deletion, result));
   if (isText) printLines(surpriseLines(plan, result));
-  return result.skipped + result.conflicts > 0 ? skippedExitCode : 0;
+  const { skipped, conflicts, unpaused = [] } = result;
+  unpaused.forEach(warn);
+  return skipped + conflicts + unpaused.length > 0 ? skippedExitCode : 0;
 }
 
 /** A time such as "5 min ago" would select other keys in the next run. */

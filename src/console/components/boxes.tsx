@@ -118,3 +118,13 @@ export function Dropdown({ label, children }: { readonly label: string; readonly
     </details>
   );
 }
+
+export function Warnings({ of }: { readonly of: readonly string[] }): Html {
+  return (
+    <>
+      {of.map((warning) => (
+        <NoticeBox tone="warn" title={warning} />
+      ))}
+    </>
+  );
+}

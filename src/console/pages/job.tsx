@@ -1,8 +1,9 @@
 /** @jsxImportSource #console */
 /** The page of a long-running job: its progress, its result, and a button to cancel it. */
 import type { JobView } from "../../service/jobs";
+import { objectWarnings } from "../../service/write-back/tally";
 import { Problem } from "../../api/http/problem";
-import { NoticeBox } from "../components/boxes";
+import { NoticeBox, Warnings } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Form } from "../components/form";
 import { Live } from "../components/live";
@@ -150,6 +151,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
         </NoticeBox>
       )}
       {conflictsOf(result)}
+      <Warnings of={objectWarnings(result)} />
     </div>
   );
 }

@@ -51,12 +51,14 @@ export class RestoreCoordinator {
 
   /**
    * Replaces the store on all members with a state database, given by its path or bytes. A rejection with the code
-   * ABORTED means that the store was not replaced, and never will be by this call.
+   * ABORTED means that the store was not replaced, and never will be by this call. `beforeCommit` runs once the members
+   * have the database.
    */
   async replace(
     database: string | Uint8Array,
     request: RestoreRequest,
     job: RestoreJob,
+    beforeCommit?: () => Promise<void>,
   ): Promise<DoneRestore> {
     const member = this.member;
     const { quotaBytes } = member.options;
@@ -91,6 +93,7 @@ export class RestoreCoordinator {
         version = await saveRestore(member, restore, 0, job.caller);
         await this.files.add(id, database);
         await this.#stage(restore, job);
+        await beforeCommit?.();
       } catch (error) {
         // `cleanup.ts` removes the named record and the files of an abandoned restore.
         throw unchanged(messageOf(error));

@@ -22,6 +22,7 @@ import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { filterOf } from "../../service/browse/key-search";
 import { json } from "../../api/http/answer";
 import { byteField } from "../../api/http/byte-fields";
+import { withheldOf } from "../../bulk/planned-objects";
 import { Problem } from "../../api/http/problem";
 import { plainLine } from "../../values/visible";
 import { jsonAnswer, operation, rawOperation, type Read, type RestRequest } from "../operation";
@@ -51,7 +52,7 @@ const ImportShape = named("ImportResult", {
   format: oneOf(importFormats),
   encoding: Type.String(),
   warnings: field.texts(
-    "Parts of the file that may not have been read as intended, and leases that an overwrite removes.",
+    "Parts of the file that may not have been read as intended, leases that an overwrite removes, and effects on Kubernetes.",
   ),
   revision: Decimal,
   keys: field.integer("The number of keys in the file."),
@@ -60,6 +61,9 @@ const ImportShape = named("ImportResult", {
   unchanged: field.integer("Existing keys with the same value."),
   skipped: field.integer("Changed keys that are not written because `overwrite` is not set."),
   locks: field.integer("Keys that are skipped because they may belong to a lock or an election."),
+  withheld: Type.Optional(
+    field.integer("Kubernetes objects that are skipped, for the reasons in `warnings`."),
+  ),
   conflicts: field.integer("Keys that are not written because they were modified after `unchangedSince`."),
   preview: Type.Array(ImportedKeyShape, { description: "The first added or changed keys." }),
   rejection: field.optionalText("Returned by a dry run whose writes would exceed a quota."),
@@ -167,6 +171,7 @@ async function runImport(
     unchanged: plan.same,
     skipped: plan.skipped,
     conflicts: plan.conflicts,
+    ...(withheldOf(plan) > 0 && { withheld: withheldOf(plan) }),
     preview: plan.first.map(previewJson),
     ...(plan.overQuota && { rejection: plan.overQuota.message }),
   };
@@ -174,7 +179,7 @@ async function runImport(
   if (plan.overQuota !== undefined) access.services.quotas.reject(plan.overQuota, access.call);
   // A client that has disconnected could neither follow nor cancel the job.
   if (access.call.canceled) throw refuse("canceled");
-  const { id } = startWriteJob(access, writes, { isAttended: request.header("keelson-attended") === "true" });
+  const { id } = startWriteJob(access, plan, { isAttended: request.header("keelson-attended") === "true" });
   return json(202, { ...result, job: id }, { location: `${basePath}/jobs/${id}` });
 }
 

@@ -3,11 +3,12 @@ import { type Static, Type } from "@sinclair/typebox";
 import { rulesOf } from "../../api/methods";
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { txnOf } from "../../service/kv/batches";
-import { type CopyPlan, fitsOneTransaction, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
+import { type CopyPlan, planCopy, planUndo, guardsOf } from "../../bulk/rewrites";
 import type { Selection } from "../../bulk/selection";
 import type { ServiceAccess } from "../../bulk/store";
-import { startWriteJob, type WriteJobResult } from "../../bulk/write-job";
+import { isAtomic, startWriteJob, writeAtomically, type WriteJobResult } from "../../bulk/write-job";
+import { withheldOf } from "../../bulk/planned-objects";
+import { planWarnings } from "../../bulk/write-plan";
 import { KV } from "../../proto/gen/etcd/rpc_pb";
 import { confirmationOf, confirmedBy } from "../../service/safeguards/protection";
 import { json } from "../../api/http/answer";
@@ -37,7 +38,10 @@ const RewriteResult = named("RewriteResult", {
     ...Decimal,
     description: "The number of keys written or deleted. 0 for a dry run.",
   }),
-  atomic: field.boolean("True if all changes fit into one transaction."),
+  atomic: field.boolean("True if all changes are applied in one transaction."),
+  warnings: field.optionalTexts(
+    "Effects that the counts do not show, such as a restart of Kubernetes controllers.",
+  ),
   confirm: field.optionalText(
     "The required value of the Keelson-Confirm header. Returned by a dry run that would delete keys under protected prefixes.",
   ),
@@ -57,8 +61,8 @@ export type RewriteResultJson = Static<typeof RewriteResult>;
 
 const limits =
   "Up to 2,000 writes are applied in one transaction, if they fit within --max-request-bytes. Larger " +
-  "changes run as a job and are applied in batches; keys that are modified in the meantime are " +
-  "skipped. The job's result contains the counts `written`, `skipped` and `conflicts`. The limit is " +
+  "changes, and most that concern Kubernetes objects, run as a job and are applied in batches; keys that are modified in the meantime are " +
+  "skipped. The job's result contains the counts `written`, `skipped` and `conflicts`, and for objects `dependents` and `unpaused`. The limit is " +
   "200,000 keys and 64 MiB.";
 
 const rewrite = {
@@ -89,13 +93,14 @@ async function apply(access: ServiceAccess, prefix: Uint8Array, plan: CopyPlan, 
   }
   const { writes } = plan;
   const skipped = plan.skipped + plan.locks;
-  const atomic = fitsOneTransaction(access, writes);
+  const warnings = planWarnings(plan);
+  const atomic = isAtomic(access, plan);
   let result = { written: 0, revision: plan.revision };
   if (!isDryRun && writes.length > 0) {
     if (plan.overQuota !== undefined) access.services.quotas.reject(plan.overQuota, access.call);
-    if (!atomic) return accepted(startWriteJob(access, writes, { skipped }));
-    const { response, revision } = await access.services.browser.writeInOneStep(txnOf(writes), access.call);
-    if (!response.succeeded)
+    if (!atomic) return accepted(startWriteJob(access, plan, { skipped }));
+    const revision = await writeAtomically(access, plan);
+    if (revision === undefined)
       throw new Problem("conflict", "Another client changed one of the keys. Nothing was written.", {
         fix: "Retry the request.",
       });
@@ -108,9 +113,10 @@ async function apply(access: ServiceAccess, prefix: Uint8Array, plan: CopyPlan, 
     changed: String(plan.changed),
     deleted: String(plan.deleted),
     unchanged: String(plan.same),
-    skipped: String(skipped),
+    skipped: String(skipped + withheldOf(plan)),
     locks: String(plan.locks),
     atomic,
+    ...(warnings.length > 0 && { warnings }),
     rejection: plan.overQuota?.message,
     ...(isDryRun && guards.length > 0 && { confirm: confirmationOf(guards) }),
     firstKeys: plan.first.map(({ key, kind }) => ({
@@ -223,8 +229,8 @@ const undoChanges = operation({
       await sidesOf(access, prefix, body.from, body.to),
       keys?.map(fromBinaryString),
     );
-    const skipped = plan.modifiedSince + plan.withoutLease;
-    return apply(access, prefix, { ...plan, skipped }, body.dryRun);
+    const { modified, expired, live, lock } = plan.skips;
+    return apply(access, prefix, { ...plan, skipped: modified + expired + live, locks: lock }, body.dryRun);
   },
 });
 

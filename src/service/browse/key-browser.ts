@@ -9,6 +9,8 @@ import type { FairGate } from "../../member/scheduling/fair-gate";
 import { checkReadPrefix, checkReadTxn } from "../auth/permissions";
 import type { TxnRequest, TxnResponse } from "../../proto/gen/etcd/rpc_pb";
 import { checkTxn } from "../../state/txn/validate";
+import { memberStore } from "../write-back/member-store";
+import type { Store } from "../write-back/store";
 import { KeyScanner } from "./key-scanner";
 import { LeaseBrowser } from "./lease-browser";
 import { LockBrowser } from "./lock-browser";
@@ -77,6 +79,11 @@ export class KeyBrowser {
     const author = { caller, remote, confirm, trace, idempotency, isBounded: true };
     Object.defineProperty(author, "canceled", { get: () => call.canceled });
     return this.member.write({ case: "txn", value: request }, "txn", author);
+  }
+
+  /** The store as `call` may read and write it, for `WriteBack`. */
+  storeOf(call: Call): Store {
+    return memberStore(this.member, call);
   }
 
   /** Counts a scan of a prefix against the rate quotas. */

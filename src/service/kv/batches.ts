@@ -1,5 +1,5 @@
 /**
- * Writes many keys in transactions of limited size. A key is only written if nobody has changed it in the meantime.
+ * Conditional writes, and their division into transactions of limited size.
  * The server and `keelson ctl` both use this, so it relies on nothing but etcd's transactions and error messages.
  */
 import { create } from "@bufbuild/protobuf";
@@ -13,7 +13,6 @@ export const batchKeysMax = 64;
 export const batchBytesMax = 512 * 1024;
 /** A longer wait is split up, so that a canceled job ends soon. */
 const waitMsMax = 1_000;
-const namedKeysMax = 20;
 
 export interface Write {
   readonly key: Uint8Array;
@@ -33,25 +32,6 @@ export interface WriteList extends Iterable<Write> {
 }
 
 export type Many<Item> = Iterable<Item> | AsyncIterable<Item>;
-
-/** Counts the keys that were written or skipped. */
-export class Tally {
-  puts = 0;
-  deletes = 0;
-  /** Skipped because the lease that they need is gone. */
-  expired = 0;
-  /** Skipped because another client has changed them. */
-  modified = 0;
-  readonly firstModified: Uint8Array[] = [];
-
-  get written(): number {
-    return this.puts + this.deletes;
-  }
-
-  skip(key: Uint8Array, reason: "expired" | "modified"): void {
-    if (this[reason]++ < namedKeysMax && reason === "modified") this.firstModified.push(key);
-  }
-}
 
 /** Expands each rename into a put of the new key and a delete of the old one. */
 export function singleWrites(writes: Iterable<Write>): Write[] {
@@ -83,7 +63,10 @@ export function sizeOf({ key, value, source }: Omit<Write, "base">): number {
   return 2 * (key.length + (source?.key.length ?? 0)) + (value?.length ?? 0) + 128;
 }
 
-function isRefused(error: unknown, name: RefusalName): boolean {
+export const sizeOfAll = (writes: Iterable<Omit<Write, "base">>): number =>
+  Iterator.from(writes).reduce((sum, write) => sum + sizeOf(write), 0);
+
+export function isRefused(error: unknown, name: RefusalName): boolean {
   return messageOf(error).startsWith(refusals[name].text);
 }
 
@@ -105,81 +88,41 @@ export async function withinRate<Result>(request: () => Promise<Result>): Promis
   }
 }
 
+/** Divides the items into batches. The limits may be lowered meanwhile. */
+export async function* batchesOf<Item>(
+  items: Many<Item>,
+  sizeOfItem: (item: Item) => number,
+  limits = { keysMax: batchKeysMax, bytesMax: batchBytesMax },
+): AsyncGenerator<Item[]> {
+  let [batch, bytes]: [Item[], number] = [[], 0];
+  for await (const item of items) {
+    const size = sizeOfItem(item);
+    if (batch.length >= limits.keysMax || (batch.length > 0 && bytes + size > limits.bytesMax)) {
+      yield batch;
+      [batch, bytes] = [[], 0];
+    }
+    batch.push(item);
+    bytes += size;
+  }
+  if (batch.length > 0) yield batch;
+}
+
 /** Passes the items to `send` in batches. A client cannot read the server's limits, so it learns them from errors. */
 export async function inBatches<Item extends Omit<Write, "base">>(
   items: Many<Item>,
   send: (batch: readonly Item[]) => Promise<void>,
+  limits = { keysMax: batchKeysMax, bytesMax: batchBytesMax },
 ): Promise<void> {
-  let [keysMax, bytesMax] = [batchKeysMax, batchBytesMax];
-  async function sendAll(some: Many<Item>): Promise<void> {
-    let [batch, bytes]: [Item[], number] = [[], 0];
-    for await (const item of some) {
-      if (batch.length >= keysMax || (batch.length > 0 && bytes + sizeOf(item) > bytesMax)) {
-        await sendOrSplit(batch, bytes);
-        [batch, bytes] = [[], 0];
-      }
-      batch.push(item);
-      bytes += sizeOf(item);
-    }
-    if (batch.length > 0) await sendOrSplit(batch, bytes);
-  }
-  async function sendOrSplit(batch: readonly Item[], bytes: number): Promise<void> {
+  for await (const batch of batchesOf(items, sizeOf, limits)) {
     try {
       await send(batch);
     } catch (error) {
-      if (batch.length > 1 && isRefused(error, "tooManyOps")) keysMax = Math.ceil(batch.length / 2);
-      else if (batch.length > 1 && isTooLarge(error)) bytesMax = bytes / 2;
+      if (batch.length > 1 && isRefused(error, "tooManyOps")) limits.keysMax = Math.ceil(batch.length / 2);
+      else if (batch.length > 1 && isTooLarge(error)) limits.bytesMax = sizeOfAll(batch) / 2;
       else throw error;
-      await sendAll(batch);
+      await inBatches(batch, send, limits);
     }
   }
-  await sendAll(items);
-}
-
-/** Lets a write depend on the outcome of earlier ones. */
-interface WriteGuard {
-  /** Called for each write, in order, before every attempt. If it returns false, the write is dropped and not counted. */
-  admits(write: Write): Promise<boolean>;
-  /** Called for a write that the store has not applied. */
-  onSkip(write: Write): void;
-}
-
-/**
- * Returns a function that applies one batch of writes and counts them in `tally`.
- *
- * `commit` runs a transaction and returns whether its comparisons succeeded. If they failed, or a lease has expired, the
- * batch is retried key by key. A write that exceeds the request size limit is added to `oversized`, if that is provided.
- */
-export function senderOf(
-  commit: (txn: TxnRequest) => Promise<boolean>,
-  tally: Tally,
-  onProgress?: () => void,
-  oversized?: Write[],
-  guard?: WriteGuard,
-): (batch: readonly Write[]) => Promise<void> {
-  async function send(writes: readonly Write[]): Promise<void> {
-    const batch: Write[] = [];
-    for (const write of writes) if (guard === undefined || (await guard.admits(write))) batch.push(write);
-    if (batch.length === 0) return;
-    const outcome = await withinRate(() => commit(txnOf(batch))).catch((error: unknown) => {
-      if (isRefused(error, "leaseNotFound")) return "expired" as const;
-      if (oversized !== undefined && batch.length === 1 && isTooLarge(error)) return "oversized" as const;
-      throw error;
-    });
-    if (outcome !== true && batch.length === 1) guard?.onSkip(batch[0]!);
-    if (outcome === "oversized") oversized!.push(...batch);
-    else if (outcome === true)
-      for (const { value } of batch) tally[value === undefined ? "deletes" : "puts"]++;
-    else if (batch.length === 1) tally.skip(batch[0]!.key, outcome || "modified");
-    else for (const write of batch) await send([write]);
-    onProgress?.();
-  }
-  return send;
-}
-
-/** Applies the writes in batches. The other parameters are those of {@link senderOf}. */
-export function writeAll(writes: Many<Write>, ...rest: Parameters<typeof senderOf>): Promise<void> {
-  return inBatches(writes, senderOf(...rest));
 }
 
 /**

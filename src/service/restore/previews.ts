@@ -24,22 +24,17 @@ import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thre
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { JobContext, Jobs, JobView } from "../jobs";
-import type { KvService } from "../kv/kv";
 import { readOnlyRefusalOf } from "../read-only";
 import { ownerPrefixOf } from "../relay";
 import type { SnapshotInfo } from "../snapshots/snapshot-info";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
-import {
-  boundsOf,
-  copyBack,
-  type CopyForecast,
-  type CopyOrder,
-  type CopyResult,
-  forecastCopy,
-} from "./copy-back";
-import type { KeyGroups } from "./key-groups";
+import { pauseNotesOf } from "../write-back/controller-pause";
+import { jobWriteBack, requireActive, restoredStore } from "../write-back/member-store";
+import type { Tally } from "../write-back/tally";
+import { WriteBack } from "../write-back/write-back";
+import { boundsOf, copiedOf, type CopyOrder, type CopyResult, planCopy } from "./copy-back";
 import { type DeletionTarget, type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
-import { spaceOf } from "./quota-space";
+import { planWholePause, tallyReplacement } from "./replacement";
 import { type RetainedKeys, retainedRecords } from "./retained-keys";
 import type { DoneRestore, Restored, Restores } from "./restores";
 import { skippedLocksText } from "./wording";
@@ -52,7 +47,8 @@ type CopyWish = Omit<CopyOrder, "seenRevision">;
 type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /** `revision` and `counts` are those of the comparison that the forecast is based on. */
-interface Forecast extends CopyForecast, Pick<Level, "revision" | "counts"> {
+interface Forecast extends Pick<Level, "revision" | "counts"> {
+  readonly tally: Tally;
   /** Why the copy would be rejected. */
   readonly rejection: string | undefined;
 }
@@ -93,7 +89,6 @@ export interface DeletionLoad {
 
 interface PreviewsParts {
   readonly member: Host;
-  readonly kv: KvService;
   readonly jobs: Jobs;
   readonly snapshots: StoredSnapshots;
   readonly restores: Restores;
@@ -145,10 +140,6 @@ const failedPrecondition = (text: string): StoreError => new StoreError(GrpcCode
 export class Previews {
   readonly #folder: string;
   readonly #held = new Map<string, Held>();
-  readonly #leases = {
-    hasLease: (lease: bigint): boolean => this.parts.member.state.leases.info(lease) !== undefined,
-    leaseOf: (name: string): bigint => this.parts.member.state.store.index.find(name)?.lease?.id ?? 0n,
-  };
 
   constructor(private readonly parts: PreviewsParts) {
     this.#folder = previewFolderOf(parts.member);
@@ -433,14 +424,14 @@ export class Previews {
     seenRevision: number | undefined,
     call: Call,
   ): Promise<JobView<CopyResult>> {
-    const { member, jobs, kv, restores } = this.parts;
+    const { member, jobs, restores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await waitIn("consensus", call, member.linearizable());
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly !== undefined) throw refuse(readOnly);
     const held = this.#ready(id, wish.name);
     const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
-    const rejection = await this.#protectionProblem(id, order);
+    const rejection = await this.#protectionProblem(id, order, call);
     if (rejection !== undefined) throw failedPrecondition(rejection);
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
     // after `seenRevision`, because restored keys keep their old mod revisions.
@@ -455,44 +446,47 @@ export class Previews {
       this.#use(held, async (snapshot): Promise<CopyResult> => {
         const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
         const revisionBefore = String(member.state.revision);
-        const copied = await copyBack(
-          { snapshot, kv, ...this.#leases, space: () => spaceOf(member) },
-          order,
-          order.kind === "key" ? 1 : changed + deleted + added,
-          job,
-        );
+        const store = restoredStore(member, job);
+        const run = jobWriteBack(store, job, order.kind === "key" ? 1 : changed + deleted + added, snapshot);
+        const copied = copiedOf(await run.write(planCopy(snapshot, order, store)));
         return { ...copied, revisionBefore, revisionAfter: String(member.state.revision) };
       }),
     );
   }
 
   /** Predicts from this member's local state what {@link copy} does, or why it is rejected. Needs no leader. */
-  async forecast(id: string, wish: CopyWish): Promise<Forecast> {
-    const forecast = await this.#use(this.#ready(id, wish.name), async (snapshot) => {
-      await this.#follow(snapshot);
-      // This also creates the index of differing keys.
-      const { revision, counts } = await snapshot.level(countsQuery(wish.name));
-      return { revision, counts, ...(await forecastCopy({ snapshot, ...this.#leases }, wish)) };
-    });
-    return { ...forecast, rejection: await this.#rejectionOf(id, wish) };
+  async forecast(id: string, wish: CopyWish, call: Call): Promise<Forecast> {
+    // This also creates the index of differing keys.
+    const { revision, counts } = await this.level(id, countsQuery(wish.name));
+    const tally = await this.#tallyOf(id, wish, call);
+    return { revision, counts, tally, rejection: await this.#rejectionOf(id, wish, call) };
   }
 
-  async #rejectionOf(id: string, wish: CopyWish): Promise<string | undefined> {
+  #tallyOf(id: string, wish: CopyWish, call: Call): Promise<Tally> {
+    const store = restoredStore(this.parts.member, call);
+    const run = new WriteBack(store, { checkpoint: () => requireActive(call), reread: () => [] });
+    return this.#use(this.#ready(id), (snapshot) => run.forecast(planCopy(snapshot, wish, store)));
+  }
+
+  async #rejectionOf(id: string, wish: CopyWish, call: Call): Promise<string | undefined> {
     if (await this.#lacksKey(id, wish)) return missingKeyText;
     const readOnly = readOnlyRefusalOf(this.parts.member, "keys");
     if (readOnly === "standby") return standbyRestoreText;
-    return readOnly === undefined ? this.#protectionProblem(id, wish) : refusals[readOnly].text;
+    return readOnly === undefined ? this.#protectionProblem(id, wish, call) : refusals[readOnly].text;
   }
 
-  /** Predicts what {@link restore} does with the keys. It restores the leases too, so it skips only locks. */
-  forecastReplacement(id: string): Promise<{ readonly counts: Counts; readonly groups: KeyGroups }> {
-    return this.#use(this.#ready(id, ""), async (snapshot) => {
-      await this.#follow(snapshot);
-      const { counts } = await snapshot.level(countsQuery(""));
-      const everything = { kind: "prefix", name: "", deleteAdded: true } as const;
-      const { groups } = await forecastCopy({ snapshot, ...this.#leases, hasLease: () => true }, everything);
-      return { counts, groups };
-    });
+  /** Predicts what {@link restore} does. */
+  async forecastReplacement(
+    id: string,
+    call: Call,
+  ): Promise<Pick<Forecast, "revision" | "counts" | "tally">> {
+    const { member } = this.parts;
+    const store = restoredStore(member, call);
+    const { revision, counts } = await this.level(id, countsQuery(""));
+    const tally = await this.#use(this.#ready(id), (snapshot) => tallyReplacement(snapshot, store));
+    const plan = await planWholePause(member.state, store);
+    Object.assign(tally, { pauseNotes: pauseNotesOf(plan, 2), unpaused: plan.unpaused });
+    return { revision, counts, tally };
   }
 
   async #lacksKey(id: string, { kind, name, deleteAdded }: CopyWish): Promise<boolean> {
@@ -503,16 +497,14 @@ export class Previews {
    * Returns the reason if the copy would delete keys under a protected prefix. Keys that are added after this check are
    * safe: they are newer than `seenRevision`, so the copy skips them.
    */
-  async #protectionProblem(id: string, order: CopyWish): Promise<string | undefined> {
+  async #protectionProblem(id: string, order: CopyWish, call: Call): Promise<string | undefined> {
     if (!order.deleteAdded) return undefined;
     const { namedRecords } = this.parts.member.state;
     for (const prefix of protectedIn(namedRecords, { ...boundsOf(order), single: false })) {
       const overlap = prefix.length > order.name.length ? prefix : order.name;
       if ((await this.level(id, countsQuery(overlap))).counts.added === 0) continue;
-      const { groups } = await this.#use(this.#ready(id), (snapshot) =>
-        forecastCopy({ snapshot, ...this.#leases }, { ...order, name: overlap }),
-      );
-      if (groups.newer.count === 0) continue;
+      const { groups } = await this.#tallyOf(id, { ...order, name: overlap }, call);
+      if (groups.deleted.count === 0) continue;
       return `the restore would delete keys under the protected prefix ${quoted(prefix)}; keep the added keys, or remove the protection`;
     }
     return undefined;
@@ -526,12 +518,12 @@ export class Previews {
       throw failedPrecondition(
         "cannot replace the store from retained history, which does not include leases or users; restore only the keys",
       );
-    return this.parts.restores.start(call, (replace) =>
+    return this.parts.restores.start(call, (replace, job) =>
       this.#use(held, async (snapshot) => {
         const { bytes, digest, dataKeys } = await snapshot.prove(
           origin.kind === "file" || origin.kind === "backup",
         );
-        await this.#requireLocksKept(id);
+        await this.#requireLocksKept(id, job);
         const staged = {
           source,
           snapshotRevision: facts!.revision,
@@ -547,11 +539,11 @@ export class Previews {
   }
 
   /** Members of older releases restore locks like other keys, so this throws if they would change one. */
-  async #requireLocksKept(id: string): Promise<void> {
+  async #requireLocksKept(id: string, call: Call): Promise<void> {
     const { member } = this.parts;
     if (await member.reachesLevel(restoreKeepsLocksLevel)) return;
     await member.linearizable();
-    const { count, first } = (await this.forecastReplacement(id)).groups.locks;
+    const { count, first } = (await this.forecastReplacement(id, call)).tally.groups.lock;
     if (count === 0) return;
     throw failedPrecondition(
       `replacing the store would change ${skippedLocksText(count)}, such as ${quoted(first[0]!)}, because the cluster is ` +
@@ -564,7 +556,7 @@ export class Previews {
     pieces: AsyncIterable<Uint8Array>,
     withUsers: boolean,
     call: Call,
-  ): Promise<DoneRestore & { readonly access: RestoredAccess | undefined }> {
+  ): Promise<DoneRestore & Pick<Restored, "unpaused"> & { readonly access: RestoredAccess | undefined }> {
     const { jobs, restores } = this.parts;
     const { id, job } = await this.upload("the uploaded file", pieces, call);
     const held = this.#find(id);
@@ -578,8 +570,11 @@ export class Previews {
       });
       const access = withUsers ? await this.access(id) : undefined;
       if (call.canceled) throw refuse("canceled");
-      const { restore } = (await jobs.follow(this.restore(id, withUsers, call).id, call)) as Restored;
-      return { ...restores.list().find((one) => one.id === restore)!, access };
+      const { restore, unpaused } = (await jobs.follow(
+        this.restore(id, withUsers, call).id,
+        call,
+      )) as Restored;
+      return { ...restores.list().find((one) => one.id === restore)!, access, ...(unpaused && { unpaused }) };
     } finally {
       this.#close(held);
     }

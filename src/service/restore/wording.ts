@@ -11,16 +11,9 @@ export function newerKeysText(areKept: boolean): string {
 export const lostSafeguardsText =
   "Moments and pending rollbacks are permanently deleted, even if you undo the restore.";
 
-/** Completes the message "Skipped ..." in the CLI and the console. */
-export const skippedDependentsText = (count: number): string =>
-  `${plural(count, "Kubernetes object")} whose owner or claim is missing or was replaced`;
-
 /** Completes the message "Skipped ...". */
 export const skippedLocksText = (count: number): string =>
   `${plural(count, "key")} that may belong to a lock or an election`;
 
 export const keptLocksText =
   "Locks and elections keep their current holders, and keys that were created with a lease since are kept.";
-
-export const changedClaimsWarning =
-  "This restore overwrites or deletes PersistentVolumeClaims. Kubernetes can erase a volume whose claim is deleted or replaced. To keep its data, first set its reclaim policy to Retain.";

@@ -9,7 +9,8 @@ import { versionsOf } from "./key-source";
 import type { Item, Present } from "./surroundings";
 import { isMeantBy, keyPages, readVersion } from "./removals";
 import type { HistoryHost, RetainedHistory } from "./retained-history";
-import type { Space } from "../restore/quota-space";
+import type { Space } from "../write-back/store";
+import { currentOf } from "../write-back/member-store";
 import type { Target } from "./target";
 
 /** The garbage collector of Kubernetes is assumed to have finished if it has deleted nothing for this long. */
@@ -30,7 +31,7 @@ export function survivorsOf(state: StateMachine): Survivors {
 export function presentOf(state: StateMachine, history: RetainedHistory, space: Space | undefined): Present {
   const source = history.at(history.newest);
   return {
-    read: (keys) => versionsOf(source, keys),
+    read: async (keys, withValues) => keys.map((key) => currentOf(state, key, withValues)),
     async *list(prefix) {
       for await (const keys of source.keys({ low: prefix, high: prefixEndOf(prefix) }))
         yield* versionsOf(source, keys);

@@ -29,7 +29,7 @@ function afterDeletion(objects: Record<string, ObjectFields | string>): TestStor
   return store;
 }
 
-test("owners come first, then encrypted objects, then the namespace, and last what it owns", async () => {
+test("owners come first, and encrypted objects last", async () => {
   const [role, secret, owned] = [
     "/registry/clusterroles/shop",
     inShop("secrets"),
@@ -45,13 +45,13 @@ test("owners come first, then encrypted objects, then the namespace, and last wh
     [deployment]: {},
   });
   expect((await store.plan(shop))!.order).toEqual([
+    namespace,
+    role,
+    owned,
     deployment,
     replicaSet,
     child,
     secret,
-    namespace,
-    role,
-    owned,
   ]);
 });
 
@@ -73,14 +73,14 @@ test("a namespace comes with what it owns in other namespaces", async () => {
   expect((await store.plan(shop))!.order).toEqual([namespace, copy]);
 });
 
-test("a definition follows its resources, and precedes their dependents", async () => {
+test("a definition precedes its resources and their dependents", async () => {
   const [database, secret] = [inShop("example.com/databases"), inShop("secrets")];
   const store = storeWith({ [definitionKey]: {}, [database]: {}, [secret]: { owner: database } });
   store.putObject(definitionKey, { isTerminating: true });
   for (const key of [database, secret, definitionKey]) store.remove(key);
   expect((await store.plan({ kind: "key", name: definitionKey }))!.order).toEqual([
-    database,
     definitionKey,
+    database,
     secret,
   ]);
   expect((await store.plan({ kind: "key", name: database }))!.skipped[0]).toEqual({
@@ -198,7 +198,7 @@ test("a volume whose data Kubernetes would erase returns only after its claim", 
   });
   store.remove("/registry/persistentvolume", "/registry/persistentvolumf");
   const orderUnder = async (name: string) => (await store.plan({ kind: "prefix", name }))!.order;
-  expect(await orderUnder("/registry/")).toEqual([retained, claim, volume]);
+  expect(await orderUnder("/registry/")).toEqual([claim, volume, retained]);
   expect(await orderUnder("/registry/persistentvolumes/")).toEqual([retained]);
   const planOfVolume = async () => (await store.plan({ kind: "key", name: volume }))!;
   for (const unfit of [{ uid: "new" }, { isTerminating: true }]) {
@@ -228,18 +228,6 @@ test("lost volumes and unfinished Jobs are named", async () => {
       text: "its volume lost no longer exists, and its data is lost unless the storage was retained",
     },
     { key: claim("taken"), text: "its volume taken is now bound to another claim" },
-  ]);
-});
-
-test("a dependent that the garbage collector would look up in its cache of deleted owners is named", async () => {
-  const database = inShop("example.com/databases");
-  const store = afterDeletion({
-    [database]: {},
-    [inShop("secrets", "current")]: { owner: database },
-    [inShop("secrets", "old")]: { owner: database, ownerVersion: "example.com/v1beta1" },
-  });
-  expect((await store.plan(shop))!.cautions).toEqual([
-    { key: inShop("secrets", "old"), text: expect.stringContaining("restart kube-controller-manager") },
   ]);
 });
 

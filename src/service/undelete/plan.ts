@@ -3,6 +3,7 @@
  * for its own store, and `keelson undelete --into` for the source of a standby.
  */
 import { pacer } from "../../api/pacer";
+import { emptyBytes, fromBinaryString } from "../../base/bytes";
 import { isLockKey } from "../../base/domain/lock-key";
 import {
   cautionOfExisting,
@@ -12,13 +13,15 @@ import {
   type Outcome,
   outcomeOf,
   parentsOf,
-  stageOfObject,
-  stages,
   terminatingContainerOf,
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
-import { Dependencies } from "../restore/dependencies";
-import { type Space, storedBytesOf } from "../restore/quota-space";
+import type { Many } from "../kv/batches";
+import { storedBytesOf } from "../write-back/quota-space";
+import type { Space } from "../write-back/store";
+import type { Step } from "../write-back/step";
+import { WriteBack } from "../write-back/write-back";
+import type { Version } from "./key-source";
 import { type Item, type Present, surroundingsOf } from "./surroundings";
 import { shown } from "./target";
 
@@ -30,9 +33,10 @@ export interface Remark {
 export interface UndeletePlan {
   /** Why nothing may be written now. */
   readonly rejection: string | undefined;
-  /** The keys to create, in order. Their indexes are the `stages` of `values/kubernetes/undelete-rules.ts`. */
-  readonly stages: readonly (readonly string[])[];
-  readonly dependencies: Dependencies;
+  /** The keys to create, each after its owners. */
+  readonly created: readonly string[];
+  /** What the undelete does to the controllers. */
+  readonly pauseNotes: readonly string[];
   /** The estimated size of those keys in the database, and the space for them. */
   readonly bytes: number;
   readonly space: Space | undefined;
@@ -83,45 +87,60 @@ export async function planUndelete(
     if (outcome.kind === "create" && object?.isEncrypted === true) counts.encrypted++;
   }
   // Events come last, so that they do not fill the first keys, which a preview shows.
-  const { blocker, ...writes } = await arrange([...created, ...events], around);
+  const { blocker, withheld, ...writes } = await forecast([...created, ...events], present, around);
   unfinished ??= blocker;
-  const rejection = unfinished && stillRunningText(unfinished.key);
-  const cautions = [...writes.cautions, ...replaced];
-  return { rejection, ...writes, cautions, space: await present.space(), ...counts, skipped };
+  return {
+    rejection: unfinished && stillRunningText(unfinished.key),
+    ...writes,
+    cautions: [...writes.cautions, ...replaced],
+    space: await present.space(),
+    ...counts,
+    skipped: [...skipped, ...withheld],
+  };
 }
 
-/** Sorts the keys to create into stages. `blocker` is a container that would delete one of them again. */
-async function arrange(
-  created: readonly Item[],
+/** Predicts the writes. `blocker` is a container that would delete one of the keys again. */
+async function forecast(
+  items: readonly Item[],
+  present: Present,
   around: Surroundings,
 ): Promise<
-  Pick<UndeletePlan, "stages" | "dependencies" | "bytes" | "cautions"> & {
+  Pick<UndeletePlan, "created" | "pauseNotes" | "bytes" | "cautions"> & {
+    readonly withheld: readonly Remark[];
     readonly blocker: Described | undefined;
   }
 > {
+  const steps = Iterator.from(items).map((item): Step => ({
+    key: fromBinaryString(item.key),
+    value: emptyBytes,
+    base: 0n,
+    described: item,
+  }));
+  const { reasons, pauseNotes, unpaused } = await new WriteBack(present).forecast(steps);
   const pace = pacer();
-  const byStage = Object.values(stages).map((): string[] => []);
-  const stageByKey = new Map<string, number>();
-  const dependencies = new Dependencies();
-  const cautions: Remark[] = [];
+  const [created, cautions, withheld]: [string[], Remark[], Remark[]] = [[], [], []];
   let bytes = 0;
   let blocker: Described | undefined;
-  for (const item of created) {
+  for (const item of items) {
     const { key, object } = item;
-    bytes += storedBytesOf(item.bytes);
-    dependencies.add(item);
     await pace();
-    if (object === undefined) {
-      byStage[stages.others]!.push(key);
+    if (reasons.has(key)) {
+      withheld.push({ key, text: reasons.get(key)! });
       continue;
     }
-    const stage = stageOfObject(item, around, (one) => stageByKey.get(one));
-    stageByKey.set(key, stage);
-    byStage[stage]!.push(key);
+    created.push(key);
+    bytes += storedBytesOf(item.bytes);
+    if (object === undefined) continue;
     cautions.push(...cautionsOf(item, around).map((text) => ({ key, text })));
     blocker ??= terminatingContainerOf(item, around);
   }
-  return { stages: byStage, dependencies, bytes, cautions, blocker };
+  return { created, pauseNotes: [...pauseNotes, ...unpaused], bytes, cautions, withheld, blocker };
+}
+
+/** The steps that create these versions. A key that exists by then is not changed. */
+export async function* creationsOf(versions: Many<Version>): AsyncGenerator<Step> {
+  for await (const { key, value, lease } of versions)
+    yield { key: fromBinaryString(key), value, lease, base: 0n };
 }
 
 export const stillRunningText = (key: string): string =>

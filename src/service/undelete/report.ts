@@ -4,12 +4,11 @@ import { fromBinaryString } from "../../base/bytes";
 import type { Revision } from "../../base/ids";
 import { plural } from "../../base/text/format";
 import type { Writer } from "../../state/history/writers";
-import { stages } from "../../values/kubernetes/undelete-rules";
-import type { Tally } from "../kv/batches";
+import type { ObjectsResult, Tally } from "../write-back/tally";
 import type { Remark, UndeletePlan } from "./plan";
-import { isLarge, sizeText, type Space, usableBytesOf } from "../restore/quota-space";
+import { isLarge, sizeText, usableBytesOf } from "../write-back/quota-space";
+import type { Space } from "../write-back/store";
 import type { Target } from "./target";
-import { createdKeysOf } from "./write";
 
 export interface Deletion {
   readonly target: Target;
@@ -27,7 +26,7 @@ type KeyJson = { readonly key?: string; readonly key64?: string };
 
 export interface PlanReport {
   readonly counts: Readonly<Record<"create" | "existing" | "leftOut" | "skipped" | "cautions", number>>;
-  /** The first keys to create, in the order of the stages. */
+  /** The first keys to create, each after its owners. */
   readonly create: readonly KeyJson[];
   readonly skipped: readonly (KeyJson & { readonly text: string })[];
   readonly cautions: readonly (KeyJson & { readonly text: string })[];
@@ -36,7 +35,7 @@ export interface PlanReport {
   readonly rejection?: string;
 }
 
-export interface UndeleteResult {
+export interface UndeleteResult extends Pick<ObjectsResult, "unpaused"> {
   readonly created: number;
   readonly existing: number;
   readonly leftOut: number;
@@ -67,19 +66,15 @@ function spaceNote(bytes: number, space: Space | undefined): string | undefined 
 /** `survivors` are the keys that the plan does not include, because they were never deleted. */
 export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: number): PlanReport {
   const { existing, leftOut, encrypted, skipped, cautions, rejection } = plan;
-  const create = createdKeysOf(plan);
   return {
     counts: {
-      create,
+      create: plan.created.length,
       existing: existing + survivors,
       leftOut,
       skipped: skipped.length,
       cautions: cautions.length,
     },
-    create: plan.stages
-      .flatMap((keys) => keys.slice(0, keysMax))
-      .slice(0, keysMax)
-      .map(keyJson),
+    create: plan.created.slice(0, keysMax).map(keyJson),
     skipped: remarksJson(skipped),
     cautions: remarksJson(cautions),
     notes: [
@@ -88,29 +83,24 @@ export function planReportOf(plan: UndeletePlan, survivors: number, keysMax: num
         "Pods and endpoints that a controller recreates are left out, as are expired events and objects that were already being deleted.",
       encrypted > 0 &&
         `The API server has encrypted ${plural(encrypted, "object")}, whose owners and contents cannot be checked. Objects with finalizers are restored as Terminating unless you specify a time before the deletion.`,
-      plan.stages[stages.ofUnwatchedOwners]!.length > 0 &&
-        "The undelete pauses for about a minute, until the garbage collector of Kubernetes watches the restored definition again.",
+      ...plan.pauseNotes,
       spaceNote(plan.bytes, plan.space),
     ].filter((note) => typeof note === "string"),
     ...(rejection !== undefined && { rejection }),
   };
 }
 
-/** Builds the result of an undelete. `unwritten` lists the planned keys that were skipped during the writes. */
-export function resultOf(
-  plan: UndeletePlan,
-  survivors: number,
-  tally: Tally,
-  unwritten: readonly Remark[],
-): UndeleteResult {
-  const skipped = [...unwritten, ...plan.skipped];
+export function resultOf(plan: UndeletePlan, survivors: number, tally: Tally): UndeleteResult {
+  const { created, same, modified, expired, withheld } = tally.groups;
+  const unwritten = withheld.first.map((key) => ({ key, text: tally.reasons.get(key)! }));
   return {
-    created: tally.puts,
-    existing: plan.existing + survivors,
+    created: created.count,
+    existing: plan.existing + survivors + same.count,
     leftOut: plan.leftOut,
-    skipped: skipped.length + tally.expired,
-    firstSkipped: remarksJson(skipped),
-    conflicts: tally.modified,
-    firstConflicts: tally.firstModified.map((key) => Buffer.from(key).toString()),
+    skipped: plan.skipped.length + withheld.count + expired.count,
+    firstSkipped: remarksJson([...unwritten, ...plan.skipped]),
+    conflicts: modified.count,
+    firstConflicts: tally.namesOf("modified"),
+    ...(tally.unpaused.length > 0 && { unpaused: tally.unpaused }),
   };
 }

@@ -1,7 +1,6 @@
 /** Reads what the rules for Kubernetes need to know about the keys of a deletion, before it and now. */
 import { pacer } from "../../api/pacer";
 import { servicesFolder } from "../../values/kubernetes/key-paths";
-import { detailsOf } from "../../values/kubernetes/object-details";
 import { storedObjectOf } from "../../values/kubernetes/stored-object";
 import {
   type Described,
@@ -9,8 +8,10 @@ import {
   type Outcome,
   type Surroundings,
 } from "../../values/kubernetes/undelete-rules";
+import { describe } from "../../values/kubernetes/write-rules";
+import { batchesOf } from "../kv/batches";
+import type { ReadableStore, Space } from "../write-back/store";
 import type { Version } from "./key-source";
-import type { Space } from "../restore/quota-space";
 
 /** A key as it was before the deletion, without its value. */
 export interface Item extends Described {
@@ -22,23 +23,15 @@ export interface Item extends Described {
 }
 
 /** The store into which the keys return, as it is now. Keys are binary strings. */
-export interface Present {
-  /** Yields those of `keys` that exist. Their values may be left empty unless `withValues`. */
-  read(keys: readonly string[], withValues: boolean): AsyncIterable<Pick<Version, "key" | "value">>;
+export interface Present extends ReadableStore {
   list(prefix: string): AsyncIterable<Pick<Version, "key" | "value">>;
-  hasLease(id: bigint): boolean | Promise<boolean>;
   /** Undefined if there is no quota, or if it is unknown. */
   space(): Space | undefined | Promise<Space | undefined>;
 }
 
-async function describe({ key, value }: Pick<Version, "key" | "value">): Promise<Described> {
-  const object = storedObjectOf(key, value);
-  return { key, object, details: object && (await detailsOf(object, value)) };
-}
-
 export async function itemOf(version: Version, isContext: boolean): Promise<Item> {
   const { key, value, lease } = version;
-  return { ...(await describe(version)), lease, bytes: key.length + value.length, isContext };
+  return { ...(await describe(key, value)), lease, bytes: key.length + value.length, isContext };
 }
 
 export async function surroundingsOf(
@@ -66,17 +59,12 @@ export async function surroundingsOf(
     await pace();
   }
   for (const keys of [objectKeys, otherKeys])
-    for await (const version of present.read(keys, keys === objectKeys)) {
-      now.set(version.key, await describe(version));
-      await pace();
-    }
-  const services = new Map<string, string>();
-  for (const prefix of prefixesWithServices)
-    for await (const version of present.list(servicesFolder(prefix))) {
-      for (const address of (await describe(version)).details?.addresses ?? [])
-        services.set(prefix + address, version.key);
-      await pace();
-    }
+    for await (const batch of batchesOf(keys, ({ length }) => length))
+      for (const [at, version] of (await present.read(batch, keys === objectKeys)).entries()) {
+        if (version !== undefined) now.set(batch[at]!, await describe(batch[at]!, version.value));
+        await pace();
+      }
+  const services = await servicesByAddress(present, prefixesWithServices);
   const encryptionKeys = await encryptionKeysNow(
     items,
     present,
@@ -92,6 +80,18 @@ export async function surroundingsOf(
     outcomeOf: (key) => outcomes.get(key),
     serviceWith: (prefix, address) => services.get(prefix + address),
   };
+}
+
+/** The map's keys are an API server's prefix followed by an address. */
+async function servicesByAddress(present: Present, prefixes: Iterable<string>): Promise<Map<string, string>> {
+  const [services, pace] = [new Map<string, string>(), pacer()];
+  for (const prefix of prefixes)
+    for await (const { key, value } of present.list(servicesFolder(prefix))) {
+      for (const address of (await describe(key, value)).details?.addresses ?? [])
+        services.set(prefix + address, key);
+      await pace();
+    }
+  return services;
 }
 
 /** Finds the encryption keys of the live objects of each kind that has missing objects. */

@@ -7,18 +7,19 @@ import { TestCluster } from "../../backup/test-support";
 import { StateMachine } from "../../state/state-machine";
 import { bytes } from "../../state/test-support";
 import { openStateDatabase } from "../../storage/sqlite";
-import { Tally } from "../kv/batches";
+import { currentOf } from "../write-back/member-store";
+import type { Store } from "../write-back/store";
+import { WriteBack } from "../write-back/write-back";
 import { searchBackups } from "./backup-search";
 import { listDeletions, listedCommandOf } from "./deletion-list";
 import { type Evidence, findLatest } from "./evidence";
 import { versionsOf } from "./key-source";
 import { presentOf, survivorsOf } from "./local-store";
-import { planUndelete } from "./plan";
+import { creationsOf, planUndelete } from "./plan";
 import { type Item, itemOf } from "./surroundings";
 import { type HistoryHost, RetainedHistory } from "./retained-history";
 import { select } from "./selection";
 import { namedKeyOf, type Target } from "./target";
-import { writePlan } from "./write";
 
 const types = {
   namespaces: ["v1", "Namespace"],
@@ -33,6 +34,7 @@ const types = {
   deployments: ["apps/v1", "Deployment"],
   replicasets: ["apps/v1", "ReplicaSet"],
   jobs: ["batch/v1", "Job"],
+  leases: ["coordination.k8s.io/v1", "Lease"],
   clusterroles: ["rbac.authorization.k8s.io/v1", "ClusterRole"],
   "apiextensions.k8s.io/customresourcedefinitions": ["apiextensions.k8s.io/v1", "CustomResourceDefinition"],
   "apiregistration.k8s.io/apiservices": ["apiregistration.k8s.io/v1", "APIService"],
@@ -47,8 +49,8 @@ export interface ObjectFields {
   /** The key of the controller. Its UID is that key too, unless `ownerUid` is set. */
   readonly owner?: string | undefined;
   readonly ownerUid?: string | undefined;
-  /** By default, the API version that the owner has. */
-  readonly ownerVersion?: string;
+  /** Whether the reference names the kind of its owner, from which the key of a workload can be derived. */
+  readonly namesOwnerKind?: boolean;
   readonly isTerminating?: boolean;
   readonly spec?: object;
   readonly status?: object;
@@ -59,7 +61,7 @@ const typeOf = (key: string) => Object.entries(types).find(([one]) => pathOf(key
 
 /** The object that belongs under `key`, whose prefix must have one segment. */
 export function objectJson(key: string, fields: ObjectFields = {}): string {
-  const { uid = key, owner, ownerUid = owner, ownerVersion, isTerminating, spec, status } = fields;
+  const { uid = key, owner, ownerUid = owner, isTerminating, spec, status } = fields;
   const [resource, [apiVersion, kind]] = typeOf(key)!;
   const [name, namespace] = pathOf(key)
     .slice(resource.length + 1)
@@ -74,7 +76,8 @@ export function objectJson(key: string, fields: ObjectFields = {}): string {
       {
         name: owner.split("/").at(-1),
         uid: ownerUid,
-        apiVersion: ownerVersion ?? typeOf(owner)?.[1][0],
+        apiVersion: typeOf(owner)?.[1][0],
+        kind: fields.namesOwnerKind === true ? typeOf(owner)?.[1][1] : undefined,
         controller: true,
       },
     ],
@@ -82,6 +85,7 @@ export function objectJson(key: string, fields: ObjectFields = {}): string {
   return JSON.stringify({ apiVersion, kind, metadata, spec, status });
 }
 
+const interruption = new Error("interrupted");
 const hostOf = (state: StateMachine): HistoryHost =>
   ({ state, health: { consistency: { requireReadable() {} } } }) as unknown as HistoryHost;
 const historyOf = (state: StateMachine): RetainedHistory =>
@@ -182,21 +186,28 @@ export class TestStore extends TestCluster {
       isRecent,
       namedKey: namedKeyOf(target),
     });
-    const read = (some: readonly string[]) => some.map((key) => versions.find((one) => one.key === key)!);
-    /** Stops after `stagesMax` stages, as an interrupted run does. */
-    const write = async (stagesMax = Infinity): Promise<void> => {
-      for (const stage of plan.stages.slice(0, stagesMax))
-        await writePlan(
-          { ...plan, stages: [stage] },
-          {
-            read,
-            commit: async (value) => (this.apply({ operation: { case: "txn", value } }), true),
-            progress() {},
-            space: () => undefined,
-          },
-          new Tally(),
-        );
+    const steps = () => creationsOf(plan.created.map((key) => versions.find((one) => one.key === key)!));
+    const order = (await new WriteBack(this.writable()).forecast(steps())).groups.created.first;
+    /** Stops after `txnsMax` transactions, as an interrupted run does. */
+    const write = async (txnsMax = Infinity): Promise<void> => {
+      await new WriteBack(this.writable(txnsMax)).write(steps()).catch((error: unknown) => {
+        if (error !== interruption) throw error;
+      });
     };
-    return { ...plan, finding, revision, order: plan.stages.flat(), write };
+    return { ...plan, finding, revision, order, write };
+  }
+
+  writable(txnsMax = Infinity): Store {
+    let txns = 0;
+    return {
+      read: async (keys, withValues) => keys.map((key) => currentOf(this.state, key, withValues)),
+      hasLease: (id) => this.state.leases.info(id) !== undefined,
+      commit: async (value) => {
+        if (txns++ >= txnsMax) throw interruption;
+        const before = this.state.revision;
+        this.apply({ operation: { case: "txn", value } });
+        return this.state.revision > before ? BigInt(this.state.revision) : undefined;
+      },
+    };
   }
 }

@@ -1,26 +1,23 @@
 /** Lists deletions and undoes them, for the REST API and the console. `README.md` describes the steps. */
 import type { Call } from "../../api/call";
 import { pacer } from "../../api/pacer";
-import { PlainCall } from "../../api/plain-call";
 import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
 import type { Jobs, JobView } from "../jobs";
-import { Tally } from "../kv/batches";
-import type { KvService } from "../kv/kv";
 import { readOnlyRefusalOf } from "../read-only";
 import type { Preview } from "../restore/preview";
-import { spaceOf } from "../restore/quota-space";
+import { spaceOf } from "../write-back/quota-space";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
 import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
 import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
 import type { Instant } from "./periods";
-import { planUndelete, type UndeletePlan } from "./plan";
+import { creationsOf, planUndelete, type UndeletePlan } from "./plan";
 import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
 import type { WantedDeletion } from "./search";
 import { namedKeyOf, targetText } from "./target";
-import { createdKeysOf, writePlan } from "./write";
+import { jobWriteBack, restoredStore } from "../write-back/member-store";
 
 export interface DeletionList {
   /** The largest deletions, newest first. */
@@ -39,7 +36,6 @@ export interface DeletedKeys {
 }
 
 interface UndeletesParts extends OpenerParts {
-  readonly kv: KvService;
   readonly jobs: Jobs;
 }
 
@@ -95,7 +91,7 @@ export class Undeletes {
 
   /** Starts the job that creates the missing keys. It plans again, because the store may have changed since the preview. */
   async undelete(id: string, call: Call): Promise<JobView<UndeleteResult>> {
-    const { member, jobs, kv } = this.parts;
+    const { member, jobs } = this.parts;
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly !== undefined) throw refuse(readOnly);
     await this.#use(id, async () => {});
@@ -103,23 +99,9 @@ export class Undeletes {
       this.#use(id, async (opened, snapshot): Promise<UndeleteResult> => {
         const plan = await this.#plan(opened, job);
         if (plan.rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, plan.rejection);
-        const restoring = Object.assign(new PlainCall(job.caller, undefined, job), { isRestore: true });
-        job.onCancel(() => restoring.cancel());
-        const tally = new Tally();
-        const withheld = await writePlan(
-          plan,
-          {
-            read: (keys) => versionsOf(snapshotSource(snapshot), keys),
-            async commit(txn) {
-              if (job.canceled) throw refuse("canceled");
-              return (await kv.txnResponse(txn, restoring)).succeeded;
-            },
-            space: () => spaceOf(member),
-            progress: () => job.progress(tally.written, createdKeysOf(plan)),
-          },
-          tally,
-        );
-        return resultOf(plan, opened.survivors, tally, withheld);
+        const run = jobWriteBack(restoredStore(member, job), job, plan.created.length, snapshot);
+        const tally = await run.write(creationsOf(versionsOf(snapshotSource(snapshot), plan.created)));
+        return resultOf(plan, opened.survivors, tally);
       }),
     );
   }

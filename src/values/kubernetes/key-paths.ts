@@ -45,6 +45,28 @@ export const mayBeClaimKey = (key: string): boolean => key.includes("/persistent
 export const claimKey = (prefix: string, namespace: string, name: string): string =>
   `${prefix}persistentvolumeclaims/${namespace}/${name}`;
 
+/** The resources of the built-in kinds that usually own other objects. */
+const workloadResources = new Map([
+  ["v1 Service", "services/specs"],
+  ["v1 Pod", "pods"],
+  ["apps/v1 Deployment", "deployments"],
+  ["apps/v1 ReplicaSet", "replicasets"],
+  ["apps/v1 StatefulSet", "statefulsets"],
+  ["apps/v1 DaemonSet", "daemonsets"],
+  ["batch/v1 Job", "jobs"],
+  ["batch/v1 CronJob", "cronjobs"],
+]);
+
+/** The key of an owner. Undefined for other kinds, because a reference does not name their resource. */
+export function workloadKey(
+  prefix: string,
+  namespace: string,
+  { apiVersion, kind, name }: { readonly apiVersion: string; readonly kind: string; readonly name: string },
+): string | undefined {
+  const resource = workloadResources.get(`${apiVersion} ${kind}`);
+  return resource === undefined || namespace === "" ? undefined : `${prefix}${resource}/${namespace}/${name}`;
+}
+
 export const servicesFolder = (prefix: string): string => `${prefix}services/specs/`;
 
 /** Returns the API server's prefix, or undefined if the key does not end with the object's name. */

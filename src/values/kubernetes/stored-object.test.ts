@@ -18,7 +18,15 @@ test("protobuf and JSON give the same metadata", () => {
     prefix: "/tenant/one/",
     namespace: "namespaceValue",
     uid: "uidValue",
-    owners: [{ name: "nameValue", uid: "uidValue", apiVersion: "apiVersionValue", isController: true }],
+    owners: [
+      {
+        name: "nameValue",
+        uid: "uidValue",
+        apiVersion: "apiVersionValue",
+        kind: "kindValue",
+        isController: true,
+      },
+    ],
     isTerminating: true,
     isEncrypted: false,
     encryptionKey: "",

@@ -15,6 +15,7 @@ export interface Owner {
   readonly name: string;
   readonly uid: string;
   readonly apiVersion: string;
+  readonly kind: string;
   readonly isController: boolean;
 }
 
@@ -95,7 +96,7 @@ function tokenOwnersOf({ annotation }: Metadata, value: Uint8Array): Owner[] {
   const [name = "", uid = ""] = ["name", "uid"].map((part) =>
     attempt(() => annotation(`kubernetes.io/service-account.${part}`)),
   );
-  return uid === "" ? [] : [{ name, uid, apiVersion: "v1", isController: false }];
+  return uid === "" ? [] : [{ name, uid, apiVersion: "v1", kind: "ServiceAccount", isController: false }];
 }
 
 function encryptedObjectOf(key: string, value: Uint8Array): StoredObject {
@@ -217,6 +218,7 @@ function protobufMetadata(value: Uint8Array): Metadata {
       name: reference.text(3),
       uid: reference.text(4),
       apiVersion: reference.text(5),
+      kind: reference.text(1),
       isController: reference.isSet(6),
     })),
   };
@@ -239,6 +241,7 @@ function decodedMetadata(object: unknown): Metadata | undefined {
       name: text(reference["name"]),
       uid: text(reference["uid"]),
       apiVersion: text(reference["apiVersion"]),
+      kind: text(reference["kind"]),
       isController: reference["controller"] === true,
     })),
   };

@@ -1,20 +1,11 @@
-/**
- * Decides which deleted objects return, in which order, and what will not be as before. Controllers and the garbage
- * collector react to each write, so the order matters; `README.md` explains it.
- */
-import { fromBinaryString } from "../../base/bytes";
-import { plainLine } from "../visible";
+/** Decides which deleted objects return, and what will not be as before. */
 import { hasController, isContainer, isPod } from "./deletion-rules";
 import { definitionKeysOf, folderOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
-import type { Details } from "./object-details";
 import { type Readability, readabilityByKey, readabilityByVersion } from "./readability";
-import { definitionType, namespaceType, type StoredObject } from "./stored-object";
+import { definitionType, namespaceType } from "./stored-object";
+import { type Described as DescribedVersion, shown } from "./write-rules";
 
-/** One version of a key. `object` is undefined if the value is not a Kubernetes object. */
-export interface Described {
-  readonly key: string;
-  readonly object: StoredObject | undefined;
-  readonly details: Details | undefined;
+export interface Described extends DescribedVersion {
   /** True for an owner or a container that is not part of the deletion. */
   readonly isContext?: boolean;
 }
@@ -39,28 +30,6 @@ export interface Surroundings {
 /** A key is "left out" if that is what the user wants anyway. It is "skipped" if it is wanted but cannot return. */
 export type Outcome =
   { readonly kind: "create" | "left-out" } | { readonly kind: "skipped"; readonly reason: string };
-
-/**
- * Keys are written in the order of these numbers. The last three stages are for the dependents of cluster-scoped owners.
- * If the garbage collector sees those in two namespaces before it sees their owner, it looks the owner up in its cache
- * of deleted UIDs, and deletes them again.
- */
-export const stages = {
-  customResources: 0,
-  definitions: 1,
-  others: 2,
-  encrypted: 3,
-  /** An owner that is not known by its UID may be among the encrypted objects. */
-  ofUnknownOwners: 4,
-  namespaces: 5,
-  ofClusterOwners: 6,
-  /** The owner's definition was deleted too, so the garbage collector does not watch its kind yet. */
-  ofUnwatchedOwners: 7,
-  /** The owner itself, or its definition, is in one of the two previous stages. */
-  ofLateOwners: 8,
-} as const;
-
-const shown = (key: string): string => plainLine(fromBinaryString(key));
 
 const ownersOf = ({ object }: Described, around: Surroundings): (Described | undefined)[] =>
   (object?.owners ?? []).map(({ uid }) => around.ownerOf(uid));
@@ -197,51 +166,6 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
   return outcomeByOwners(item, around) ?? { kind: "create" };
 }
 
-/** An object is written after its owners, and a volume after the claim that it needs. `stageOf` returns the stage of a key to create. */
-export function stageOfObject(
-  item: Described,
-  around: Surroundings,
-  stageOf: (key: string) => number | undefined,
-): number {
-  const ofOwners = (item.object?.owners ?? []).map(({ name, uid }) => {
-    const owner = around.ownerOf(uid);
-    if (owner !== undefined) return stageAfter(owner, stageOf(owner.key), around);
-    const mayBeOfNamespace =
-      name === item.object!.namespace && namespaceOf(item, around)?.object?.isEncrypted === true;
-    return mayBeOfNamespace ? stages.ofClusterOwners : stages.ofUnknownOwners;
-  });
-  const claim = neededClaimOf(item, around);
-  const ofClaim = (claim && stageOf(claim.key)) ?? 0;
-  return [...ofOwners, ofClaim].reduce((a, b) => Math.max(a, b), ownStageOf(item, around));
-}
-
-/** The earliest stage for a dependent of `owner`. `stage` is the owner's own, if it is created. */
-function stageAfter(owner: Described, stage: number | undefined, around: Surroundings): number {
-  const definition = definitionOf(owner, around);
-  if (owner.object!.namespace !== "") {
-    const isDefinedLate =
-      definition !== undefined &&
-      ownersOf(definition, around).length > 0 &&
-      around.outcomeOf(definition.key) === "create";
-    return isDefinedLate ? stages.ofLateOwners : (stage ?? 0);
-  }
-  if (stage !== undefined && stage >= stages.ofUnwatchedOwners) return stages.ofLateOwners;
-  // Also if the definition exists by now, because an interrupted run may have just created it.
-  if (definition !== undefined && definition.isContext !== true) return stages.ofUnwatchedOwners;
-  if (stage === undefined) return 0;
-  return stage < stages.ofClusterOwners ? stages.ofClusterOwners : stages.ofLateOwners;
-}
-
-function ownStageOf(item: Described, around: Surroundings): number {
-  const { object } = item;
-  if (object?.type === namespaceType) return stages.namespaces;
-  if (object?.type === definitionType) return stages.definitions;
-  const definition = definitionOf(item, around);
-  if (definition !== undefined && around.outcomeOf(definition.key) === "create")
-    return stages.customResources;
-  return object?.isEncrypted === true ? stages.encrypted : stages.others;
-}
-
 /** Says what will not be as before once `item` is created. All outcomes must have been decided. */
 export function cautionsOf(item: Described, around: Surroundings): string[] {
   const { details } = item;
@@ -255,8 +179,6 @@ export function cautionsOf(item: Described, around: Surroundings): string[] {
     readabilityOf(item, around).caution,
     hasOnlyUnknownOwners(item, around) &&
       `its owner ${shown(item.object!.owners[0]!.name)} was not found, so the garbage collector may delete this object again; undelete the owner, or ${earlierOwnerAdvice}`,
-    namesOwnerInOtherVersion(item, around) &&
-      "it refers to its owner by another API version, so the garbage collector may delete it again; restart kube-controller-manager first",
   ].filter((text) => typeof text === "string");
 }
 
@@ -276,14 +198,6 @@ export function cautionOfExisting(item: Described, around: Surroundings): string
   return isReplaced(item, around) && !isRecreatedByController(item, around)
     ? "it was recreated with another UID, and keeps its new contents"
     : undefined;
-}
-
-/** The garbage collector checks such a reference in its cache of deleted owners, whatever the order of the writes. */
-function namesOwnerInOtherVersion({ object }: Described, around: Surroundings): boolean {
-  return object!.owners.some(({ uid, apiVersion }) => {
-    const owner = around.ownerOf(uid);
-    return owner !== undefined && owner.isContext !== true && owner.object!.apiVersion !== apiVersion;
-  });
 }
 
 function volumeCaution(claim: Described, key: string, around: Surroundings): string | false {

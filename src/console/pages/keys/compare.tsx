@@ -243,7 +243,7 @@ export const previewUndo: Action = {
     const sides = { prefix, before, after };
     const keys = form.text("undo") === "all" ? undefined : targetsOf(form).keys;
     const plan = await planUndo(request, sides, keys);
-    const { modifiedSince: newer, withoutLease: expired } = plan;
+    const { modified: newer, expired, lock, live } = plan.skips;
     const restore = `restore${revOption(request, sides)}`;
     const guards = await guardsOf(request, prefix, plan.writes);
     const commandWith = (flags: string) =>
@@ -253,7 +253,8 @@ export const previewUndo: Action = {
     const left = [
       newer > 0 && `${plural(newer, "key")} modified after revision ${after.revision}`,
       expired > 0 && `${plural(expired, "key")} with an expired or inaccessible lease`,
-      plan.locks > 0 && skippedLocksText(plan.locks),
+      lock > 0 && skippedLocksText(lock),
+      live > 0 && `${plural(live, "key")} that Kubernetes lets expire`,
     ].filter(Boolean);
     const content = planContent(request, plan, {
       guards,

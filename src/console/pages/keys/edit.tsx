@@ -37,16 +37,15 @@ import {
 import { getKey, guarded, kubernetesPart, putOp, unchanged } from "../../../bulk/store";
 import { create } from "@bufbuild/protobuf";
 import { isRefusal } from "../../../base/errors";
-import { PutRequestSchema, TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
-import {
-  releasedLockText,
-  type Revert,
-  revertOf,
-  withoutLeaseWarning,
-} from "../../../service/restore/revert";
+import { PutRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { planVersion, releasedLockText, withoutLeaseWarning } from "../../../service/write-back/revert";
+import type { Step } from "../../../service/write-back/step";
+import { planStep } from "../../../bulk/rewrites";
+import { isAtomic, writeAtomically } from "../../../bulk/write-job";
+import type { WritePlan } from "../../../bulk/write-plan";
 import { Watchers } from "../../components/watchers";
 import { changesKey, forReaders, writesSome } from "./rights";
-import { scriptOf, wayBackScript } from "./write";
+import { carryOut, scriptOf, wayBackScript } from "./write";
 
 /** Enough for a value of 1 MiB in base64, or as text in which every byte is escaped. */
 const formBytesMax = 8 * 1024 * 1024;
@@ -284,12 +283,17 @@ async function draftOf(request: PostRequest): Promise<Draft> {
   return { key, value, old, base: BigInt(base), ...options };
 }
 
-/** The write that brings back a deleted key. Throws a Problem for the key of a lock. */
-export async function recreationOf({ services, call }: PageRequest, old: KeyValue): Promise<Revert> {
-  const hasLease = (id: bigint) => services.browser.leases.may(id, "write", call);
-  const revert = await revertOf({ key: old.key, old, base: 0n, leaseNow: undefined }, hasLease, true);
-  if (typeof revert !== "string") return revert;
-  throw new Problem("unprocessable", `This version cannot be restored: ${releasedLockText}.`);
+/** Plans the restore of an old version. Throws a Problem if a rule forbids it. */
+export async function planOfVersion(
+  request: PageRequest,
+  old: KeyValue,
+  base: bigint,
+): Promise<WritePlan & Pick<Step, "dropsLease">> {
+  const step = await planVersion(old, base, request.services.browser.storeOf(request.call));
+  const plan = await planStep(request, step);
+  const refusal = step.skip === "lock" ? releasedLockText : plan.objects?.forecast.refusal;
+  if (refusal === undefined) return { ...plan, dropsLease: step.dropsLease === true };
+  throw new Problem("unprocessable", `This version cannot be restored: ${refusal}.`);
 }
 
 export const previewValue: Action = {
@@ -447,31 +451,38 @@ export const reviseValue: Action = {
   },
 };
 
-/** Writes the draft and returns its revision. Undefined if the key has changed meanwhile. */
+interface Saved {
+  /** Undefined if the key has changed meanwhile. */
+  readonly revision: bigint | number | undefined;
+  readonly lease?: bigint | undefined;
+  readonly dropsLease?: boolean | undefined;
+}
+
+async function restore(request: PostRequest, plan: WritePlan & Pick<Step, "dropsLease">): Promise<Saved> {
+  const revision = plan.writes.length === 0 ? undefined : await writeAtomically(request, plan);
+  return { revision, lease: plan.writes.at(0)?.lease, dropsLease: plan.dropsLease };
+}
+
 async function save(
   request: PostRequest,
   { key, value, base, hasRollback }: Draft,
   ignoreLease: boolean,
-  lease = 0n,
-): Promise<bigint | undefined> {
-  const [compare, success] = [[unchanged(key, base)], [putOp(key, value, ignoreLease, lease)]];
-  if (request.form.text("rev") !== undefined) {
-    const txn = create(TxnRequestSchema, { compare, success });
-    const { response, revision } = await request.services.browser.writeInOneStep(txn, request.call);
-    return response.succeeded ? BigInt(revision) : undefined;
-  }
+): Promise<Saved> {
+  const [compare, success] = [[unchanged(key, base)], [putOp(key, value, ignoreLease)]];
   if (!hasRollback) {
     const answer = await guarded(request, compare, success);
-    return answer.succeeded ? answer.header!.revision : undefined;
+    return { revision: answer.succeeded ? answer.header!.revision : undefined };
   }
   try {
     const put = create(PutRequestSchema, { key, value, ignoreLease });
-    return BigInt(
-      (await request.services.rollbacks.put(put, { ifModRevision: base, seconds: 300 }, request.call))
-        .revision,
+    const { revision } = await request.services.rollbacks.put(
+      put,
+      { ifModRevision: base, seconds: 300 },
+      request.call,
     );
+    return { revision };
   } catch (error) {
-    if (isRefusal(error, "keyChanged")) return undefined;
+    if (isRefusal(error, "keyChanged")) return { revision: undefined };
     throw error;
   }
 }
@@ -488,28 +499,38 @@ export const saveValue: Action = {
       return { kind: "page", content: await previewContent(request, draft, before.kv) };
     }
     const ignoreLease = draft.base !== 0n && keepsLease(draft, before.kv);
-    const { lease = 0n, dropsLease } =
-      draft.old && draft.base === 0n ? await recreationOf(request, draft.old) : {};
-    const revision = await save(request, draft, ignoreLease, lease);
-    if (revision === undefined) {
+    const plan = draft.old && (await planOfVersion(request, draft.old, draft.base));
+    if (plan?.objects !== undefined && !isAtomic(request, plan))
+      return carryOut(request, { ...plan, done: "restored" });
+    const saved = plan ? await restore(request, plan) : await save(request, draft, ignoreLease);
+    if (saved.revision === undefined) {
       const { kv } = await getKey(request, draft.key);
       return { kind: "page", content: await conflictContent(request, draft, kv) };
     }
-
-    const write = { ...draft, lease: ignoreLease ? before.kv!.lease : lease };
-    const same = draft.hasRollback || lease !== 0n ? [] : putCommands(request, draft, before.kv);
-    return {
-      kind: "done",
-      to: keyHref(draft.key),
-      command: draft.hasRollback ? wayBackScript(request, write) : scriptOf(request, [write]),
-      notice: {
-        tone: dropsLease ? "warn" : "ok",
-        text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}${dropsLease ? `; ${withoutLeaseWarning}` : ""}`,
-        body: <Commands note={valueInFile} of={same} />,
-      },
-    };
+    return savedOutcome(request, draft, before.kv, saved);
   },
 };
+
+function savedOutcome(
+  request: PostRequest,
+  draft: Draft,
+  before: KeyValue | undefined,
+  { revision, lease = 0n, dropsLease }: Saved,
+): Outcome {
+  const ignoreLease = draft.base !== 0n && keepsLease(draft, before);
+  const write = { ...draft, lease: ignoreLease ? before!.lease : lease };
+  const same = draft.hasRollback || (lease !== 0n && !ignoreLease) ? [] : putCommands(request, draft, before);
+  return {
+    kind: "done",
+    to: keyHref(draft.key),
+    command: draft.hasRollback ? wayBackScript(request, write) : scriptOf(request, [write]),
+    notice: {
+      tone: dropsLease ? "warn" : "ok",
+      text: `${draft.base === 0n ? "Created" : "Saved"} at revision ${revision}: ${plainLine(draft.key, 120)}${dropsLease ? `; ${withoutLeaseWarning}` : ""}`,
+      body: <Commands note={valueInFile} of={same} />,
+    },
+  };
+}
 
 /** Shown when somebody has changed the key in the meantime. Both versions are shown, so that none is lost. */
 async function conflictContent(

@@ -6,7 +6,7 @@
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 
 import { Problem } from "../../../api/http/problem";
-import { Empty, NoticeBox } from "../../components/boxes";
+import { Empty, NoticeBox, Warnings } from "../../components/boxes";
 import { Button, CancelButton, LinkButton } from "../../components/button";
 
 import { Form, Hidden, QueryForm } from "../../components/form";
@@ -18,9 +18,10 @@ import { bytesOf, countOf } from "../../../base/text/format";
 
 import { HiddenSecret, StaleNotice } from "./banners";
 import { ctl, curl, tokenOption } from "./commands";
-import { recreationOf } from "./edit";
+import { planOfVersion } from "./edit";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./list-url";
+import { planWarnings } from "../../../bulk/write-plan";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { WriterName } from "../../components/writer";
 import { briefDifferences, ChangeTag, difference, ShortValue } from "./difference";
@@ -319,9 +320,9 @@ export const restoreKey: Page = {
     const fresh = await services.browser.confirm();
     const [then, now] = await Promise.all([getKey(request, key, rev), getKey(request, key)]);
     if (then.kv === undefined) throw new Problem("key-not-found", "The key did not exist at that revision.");
-    const dropsLease = now.kv === undefined && (await recreationOf(request, then.kv)).dropsLease;
     const keepsOtherLease = now.kv !== undefined && now.kv.lease !== then.kv.lease;
     const base = now.kv?.modRevision ?? 0n;
+    const plan = await planOfVersion(request, then.kv, base);
     // Like the form, the command writes nothing if the key has changed since the preview.
     const command = ctl(request, `restore --rev=${rev} --if-mod-revision=${base}`, key);
     const same = now.kv !== undefined && Buffer.from(now.kv.value).equals(then.kv.value);
@@ -339,7 +340,10 @@ export const restoreKey: Page = {
             {`The value from revision ${then.kv.modRevision} will be written as a new revision. The current value remains in the history.`}
             {keepsOtherLease && " The key's lease has changed since then, and it keeps its current expiry."}
           </p>
-          {dropsLease && <NoticeBox tone="warn" title="Lease not found: the restored key will not expire" />}
+          <Warnings of={planWarnings(plan)} />
+          {plan.dropsLease && (
+            <NoticeBox tone="warn" title="Lease not found: the restored key will not expire" />
+          )}
           {hidden ? (
             <HiddenSecret title={hiddenTitle} href={`${request.target}&show`} />
           ) : (

@@ -5,7 +5,7 @@ import { storedPlanBytesMax } from "../../../base/limits";
 import { bytesOf, written } from "../../../base/text/format";
 import { remember } from "../../../service/auth/remember";
 import type { ConsoleServices } from "../../page";
-import type { WriteList } from "../../../service/kv/batches";
+import type { PlannedWrites } from "../../../bulk/planned-objects";
 import type { WritePlan } from "../../../bulk/write-plan";
 import type { Command } from "../../components/values";
 import type { Html } from "../../html";
@@ -17,8 +17,7 @@ const evictedIdsMax = 4_096;
 const useCommand = "Select fewer keys, or use the keelson command or the REST API, which store no previews.";
 
 /** The writes to perform, and how to report their result. */
-export interface Work {
-  readonly writes: WriteList;
+export interface Work extends PlannedWrites {
   /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
   /**
@@ -33,7 +32,7 @@ export interface Work {
 }
 
 /** The details shown on a plan's confirmation page. */
-export interface About extends Omit<Work, "writes"> {
+export interface About extends Omit<Work, keyof PlannedWrites> {
   readonly verb: string;
   readonly fresh: boolean;
   readonly warnings?: readonly string[];
@@ -46,9 +45,9 @@ export interface About extends Omit<Work, "writes"> {
 
 type StoredPlan = WritePlan & About;
 
-function heldBytesOf({ writes, first }: WritePlan): number {
+function heldBytesOf({ writes, first, objects }: WritePlan): number {
   const listedBytes = first.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-  return writes.bytes + listedBytes;
+  return writes.bytes + (objects?.unwritten.bytes ?? 0) + listedBytes;
 }
 
 interface Kept {

@@ -7,7 +7,7 @@ import { utf8Text } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import { breachText } from "../../../base/domain/quota";
 import { byteField } from "../../../api/http/byte-fields";
-import { NoticeBox } from "../../components/boxes";
+import { NoticeBox, Warnings } from "../../components/boxes";
 import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Tag } from "../../components/state";
@@ -18,12 +18,12 @@ import type { Action, Outcome, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
-import { fitsOneTransaction, sizeOfAll } from "../../../bulk/rewrites";
-import { startWriteJob } from "../../../bulk/write-job";
-import { singleWrites, txnOf, type Write, type WriteList } from "../../../service/kv/batches";
+import { isAtomic, startWriteJob, writeAtomically } from "../../../bulk/write-job";
+import { singleWrites, sizeOfAll, type Write, type WriteList } from "../../../service/kv/batches";
 import { ctl, curlJson, curlTxn, keelson } from "./commands";
 import { type About, plansOf, type Work } from "./plan";
 import { planWarnings, type WritePlan } from "../../../bulk/write-plan";
+import { withheldOf } from "../../../bulk/planned-objects";
 import { kubernetesPart } from "../../../bulk/store";
 import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confirmations";
 
@@ -89,8 +89,8 @@ function guardedJson(writes: WriteList): object {
   };
 }
 
-function isOneStep(request: PageRequest, { writes, to }: Work): boolean {
-  return to !== undefined && fitsOneTransaction(request, writes);
+function isOneStep(request: PageRequest, work: Work): boolean {
+  return work.to !== undefined && isAtomic(request, work);
 }
 
 export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {
@@ -98,16 +98,15 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
   const work = { ...plan, ...about };
   // The page says what will happen. "Added" or "Deleted" would read backwards in an undo.
   const verbs = { new: "Create", changed: skipped > 0 ? "Skip" : "Overwrite", deleted: "Delete" };
-  const button = `${about.verb} ${plural(writes.length, "key")}`;
+  const writtenKeys = writes.length - withheldOf(plan);
+  const button = `${about.verb} ${plural(writtenKeys, "key")}`;
   return {
     title: `${button}?`,
     trail: [{ text: "Keys", href: "/ui/keys" }],
     body: (
       <>
         {!about.fresh && <StaleNotice request={request} />}
-        {[...(about.warnings ?? []), ...planWarnings(plan)].map((warning) => (
-          <NoticeBox tone="warn" title={warning} />
-        ))}
+        <Warnings of={[...(about.warnings ?? []), ...planWarnings(plan)]} />
         <RegistryWarning keys={singleWrites(Iterator.from(writes).take(100)).map(({ key }) => key)} />
         <Facts class="key-facts">
           {about.facts}
@@ -122,7 +121,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
             {first.map(({ key, kind, bytes: valueBytes, value }) => (
               <li>
                 <Bytes of={key} />
-                <Tag>{verbs[kind]}</Tag>
+                <Tag>{plan.objects?.forecast.isWithheld(key) === true ? "Skip" : verbs[kind]}</Tag>
                 <Amount of={bytesOf(valueBytes)} />
                 {about.showsValues === true && value !== undefined && (
                   <span class="second-line">
@@ -146,7 +145,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
           <NoticeBox tone="warn" title="These changes would exceed a quota">
             <p>{`Quota: ${breachText(plan.overQuota.breach)}. Raise the quota, or select fewer keys.`}</p>
           </NoticeBox>
-        ) : writes.length === 0 ? (
+        ) : writtenKeys === 0 ? (
           <NoticeBox tone="ok" title="No changes to apply">
             <LinkButton href="/ui/keys">Back to Keys</LinkButton>
           </NoticeBox>
@@ -205,17 +204,16 @@ export const writeKeys: Action = {
 };
 
 export async function carryOut(request: PageRequest, work: Work): Promise<Outcome> {
-  const { services, call } = request;
   const { writes, done, to = "" } = work;
   const whole =
     work.script === undefined ? work.command?.text : fitsCommand(writes) ? undefined : work.script;
   const command = { text: whole ?? scriptOf(request, writes) };
   const count = plural(writes.length, "key");
   if (!isOneStep(request, work)) {
-    return succeeded(`/ui/jobs/${startWriteJob(request, writes).id}`, `Job started: ${count}`, command);
+    return succeeded(`/ui/jobs/${startWriteJob(request, work).id}`, `Job started: ${count}`, command);
   }
-  const { response, revision } = await services.browser.writeInOneStep(txnOf(writes), call);
-  if (response.succeeded) return succeeded(to, `${count} ${done} at revision ${revision}`, command);
+  const revision = await writeAtomically(request, work);
+  if (revision !== undefined) return succeeded(to, `${count} ${done} at revision ${revision}`, command);
   const body = (
     <NoticeBox tone="warn" title="One of the keys has changed since the preview" role="alert">
       <p>Nothing was written. Review the keys and try again.</p>

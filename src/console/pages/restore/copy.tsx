@@ -3,12 +3,11 @@
 import { toBinaryString } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { changedClaimsWarning, newerKeysText } from "../../../service/restore/wording";
-import { mayBeClaimKey } from "../../../values/kubernetes/key-paths";
+import { newerKeysText } from "../../../service/restore/wording";
 import type { Answer } from "../../../api/http/answer";
 import { byteField } from "../../../api/http/byte-fields";
 import { Problem } from "../../../api/http/problem";
-import { NoticeBox, Section } from "../../components/boxes";
+import { NoticeBox, Section, Warnings } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Content, DiffView } from "../../components/content";
 import { Form, Hidden } from "../../components/form";
@@ -22,7 +21,7 @@ import { plainLine } from "../../../values/visible";
 import { commands, curlJson } from "../keys/commands";
 import { HiddenSecret } from "../keys/banners";
 import { base64Url, formBytes, keyHref, keyOf, parameter } from "../keys/list-url";
-import { isSame as isSameVersion, mayBeLock } from "../../../service/restore/revert";
+import { isSame as isSameVersion } from "../../../service/write-back/revert";
 import { getKey, kubernetesPart } from "../../../bulk/store";
 import { keysCommand } from "./commands";
 import {
@@ -74,8 +73,9 @@ export const snapshotKeyPage: Page = {
     if (old === undefined)
       return { ...head, body: <p class="lead">This key did not exist at the restore point. {present}</p> };
     const isSame = isSameVersion(now, old);
-    const isLock = mayBeLock(toBinaryString(key), old.lease, now?.lease);
-    const isOffered = !isSame && !isLock;
+    const wish = { kind: "key", name: toBinaryString(key), deleteAdded: false } as const;
+    const { tally } = await services.previews.forecast(preview.id, wish, request.call);
+    const isOffered = !isSame && tally.written > 0;
     const copy = { kind: "key", name: key, deleteAdded: false, revision } as const;
     return {
       ...head,
@@ -90,8 +90,8 @@ export const snapshotKeyPage: Page = {
           <p class="lead">
             {isSame
               ? "The value is unchanged."
-              : isLock
-                ? "This key cannot be restored, because it may belong to a lock or an election."
+              : !isOffered
+                ? `This key cannot be restored, because ${tally.refusal ?? (tally.groups.lock.count > 0 ? "it may belong to a lock or an election" : "another client is changing it")}.`
                 : `This will ${now === undefined ? "recreate" : "overwrite"} the key with its value from ${sourceText(request, preview)}.`}{" "}
             {present}
           </p>
@@ -113,7 +113,7 @@ export const snapshotKeyPage: Page = {
           {isOffered && (
             <Form request={request} action={`/restore/${preview.id}/copy`} class="decide">
               <Hidden fields={{ key64: base64Url(key), revision }} />
-              {now !== undefined && mayBeClaimKey(toBinaryString(key)) && <ClaimsNotice />}
+              <Warnings of={tally.notes} />
               <p>Only this key is written. {newerKeysText(true)}</p>
               {old.lease !== 0n && (
                 <p>If the lease has expired, the key is restored without a lease and does not expire.</p>
@@ -128,14 +128,6 @@ export const snapshotKeyPage: Page = {
     };
   },
 };
-
-function ClaimsNotice(): Html {
-  return (
-    <NoticeBox tone="warn" title="Volumes could be erased">
-      <p>{changedClaimsWarning}</p>
-    </NoticeBox>
-  );
-}
 
 function KeyFacts({ of }: { readonly of: KeyValue }): Html {
   return (
@@ -178,14 +170,16 @@ export const copyPage: Page = {
     const here = parameter("prefix", prefix);
     const deleteAdded = request.query.text("newer") === "delete";
     const wish = { kind: "prefix", name: toBinaryString(prefix), deleteAdded } as const;
-    const { revision, counts, groups, changesClaims, rejection } = await request.services.previews.forecast(
+    const { revision, counts, tally, rejection } = await request.services.previews.forecast(
       preview.id,
       wish,
+      request.call,
     );
-    const deleted = deleteAdded ? groups.newer.count : 0;
-    const isEmpty = groups.recreate.count + groups.overwrite.count + deleted === 0;
+    const deleted = tally.groups.deleted.count;
+    const newer = deleted + tally.groups.kept.count;
+    const isEmpty = tally.written === 0;
     const otherHref = previewHref(preview, "/copy", { ...here, newer: deleteAdded ? "keep" : "delete" });
-    const otherText = `${deleteAdded ? "Keep" : "Delete"} the ${plural(groups.newer.count, "newer key")} instead`;
+    const otherText = `${deleteAdded ? "Keep" : "Delete"} the ${plural(newer, "newer key")} instead`;
     return {
       title: `Preview: restore ${prefix.length === 0 ? "all keys" : plainLine(prefix, 80)}`,
       body: (
@@ -199,14 +193,13 @@ export const copyPage: Page = {
               </div>
             </NoticeBox>
           )}
-          {changesClaims && <ClaimsNotice />}
           <p class="lead">
             {`The source is ${sourceText(request, preview)}. `}
             {prefix.length > 0 && "Keys outside this prefix are not changed. "}
             The restore will:
           </p>
-          <Effects preview={preview} of={groups} deletesNewer={deleteAdded} unchanged={counts.same} />
-          {groups.newer.count > 0 && (
+          <Effects preview={preview} of={tally} unchanged={counts.same} />
+          {newer > 0 && (
             <p class="lead">
               <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
               {rejection === undefined && <a href={otherHref}>{otherText}</a>}

@@ -3,14 +3,17 @@
 import type { IconName } from "../../../../web/icons";
 import { fromBinaryString } from "../../../base/bytes";
 import { countOf, plural } from "../../../base/text/format";
-import type { KeyGroup, KeyGroups } from "../../../service/restore/key-groups";
-import { listedKeysMax } from "../../../service/restore/key-groups";
+import type { KeyGroup, Tally } from "../../../service/write-back/tally";
 import type { Preview } from "../../../service/restore/preview";
+import { Warnings } from "../../components/boxes";
 import { Icon } from "../../components/icon";
 import type { Child, Html } from "../../html";
 import { KeyLink } from "../keys/links";
 import { keyHref, parameter } from "../keys/list-url";
 import { previewHref } from "./common";
+
+/** How many keys of a group are listed. */
+export const listedKeysMax = 10;
 
 const verbs = {
   Recreate: { icon: "plus", help: "Deleted since the restore point" },
@@ -24,17 +27,21 @@ type Verb = keyof typeof verbs;
 /** Lists each verb that applies, with its first keys. `unchanged` is the number of keys that do not differ. */
 export function Effects(props: {
   readonly preview: Preview;
-  readonly of: KeyGroups;
-  readonly deletesNewer: boolean;
+  readonly of: Tally;
   readonly unchanged: number;
 }): Html {
-  const { preview, of, deletesNewer, unchanged } = props;
+  const { preview, unchanged } = props;
+  const of = props.of.groups;
   const groups: (readonly [Verb, KeyGroup, help?: string])[] = [
-    ["Recreate", of.recreate],
-    ["Overwrite", of.overwrite],
-    [deletesNewer ? "Delete" : "Keep", of.newer],
+    ["Recreate", of.created],
+    ["Overwrite", of.overwritten],
+    ["Delete", of.deleted],
+    ["Keep", of.kept],
     ["Skip", of.expired],
-    ["Skip", of.locks, "May belong to a lock or an election"],
+    ["Skip", of.modified, "Being modified by another client"],
+    ["Skip", of.lock, "May belong to a lock or an election"],
+    ["Skip", of.withheld, "Kubernetes would delete the object, or erase a volume"],
+    ["Skip", of.live, "Leases and events of Kubernetes"],
   ];
   const applying = groups.filter(([, { count }]) => count > 0);
   return (
@@ -47,6 +54,7 @@ export function Effects(props: {
           ? "No keys differ from the restore point."
           : `Unchanged: ${plural(unchanged, "key")}.`}
       </p>
+      <Warnings of={props.of.notes} />
     </div>
   );
 }

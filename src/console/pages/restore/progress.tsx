@@ -3,12 +3,13 @@
 import type { JobView } from "../../../service/jobs";
 import type { Copied, CopyResult } from "../../../service/restore/copy-back";
 import type { Restored } from "../../../service/restore/restores";
-import { skippedDependentsText, skippedLocksText } from "../../../service/restore/wording";
+import { skippedLocksText } from "../../../service/restore/wording";
+import { type ObjectsResult, objectWarnings } from "../../../service/write-back/tally";
 import type { UndeleteResult } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
 import { undeleteJobKind } from "../../../service/undelete/undeletes";
 import { Problem } from "../../../api/http/problem";
-import { NoticeBox } from "../../components/boxes";
+import { NoticeBox, Warnings } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Live } from "../../components/live";
@@ -75,7 +76,12 @@ export const progressPage: Page = {
                 <p>{`From ${sourceText(request, preview)}.`}</p>
               )}
               {job.state === "running" && <Running job={job} nowMs={nowMs} />}
-              {job.state === "done" && <Done request={request} job={job} />}
+              {job.state === "done" && (
+                <>
+                  <Warnings of={objectWarnings(job.result as ObjectsResult)} />
+                  <Done request={request} job={job} />
+                </>
+              )}
               {job.error !== undefined && (
                 <>
                   <NoticeBox tone="bad" title={said.failed} role="alert">
@@ -235,9 +241,6 @@ function CopySummary({ of }: { readonly of: Copied }): Html {
           text={`${plural(of.conflicts, "key")} modified after the preview`}
           first={of.firstConflicts}
         />
-      )}
-      {of.dependents !== undefined && (
-        <SkippedKeys text={skippedDependentsText(of.dependents)} first={of.firstDependents ?? []} />
       )}
     </NoticeBox>
   );

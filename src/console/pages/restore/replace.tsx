@@ -67,7 +67,10 @@ async function replaceContent(
     throw new Problem("conflict", "The whole store cannot be replaced from retained history.", {
       fix: "Restore all keys instead, or use a backup.",
     });
-  const { counts, groups } = await request.services.previews.forecastReplacement(previewOf(request).id);
+  const { counts, tally } = await request.services.previews.forecastReplacement(
+    previewOf(request).id,
+    request.call,
+  );
   const preview = previewOf(request);
   const facts = preview.facts!;
   const access = (await request.services.previews.access(preview.id))!;
@@ -87,7 +90,7 @@ async function replaceContent(
           {`All members replace their keys and leases in one step, with those from ${sourceText(request, preview)}. `}
           The current state is retained, so you can undo this. The restore will:
         </p>
-        <Effects preview={preview} of={groups} deletesNewer unchanged={counts.same} />
+        <Effects preview={preview} of={tally} unchanged={counts.same} />
         <p class="lead">
           <strong>{newerKeysText(false)}</strong>{" "}
           {isUndo && <a href={previewHref(preview)}>Restore only some keys instead</a>}

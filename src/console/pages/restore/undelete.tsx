@@ -2,7 +2,6 @@
 /** The preview of an undelete, and the action that recreates the missing keys. */
 import type { Answer } from "../../../api/http/answer";
 import { countOf, plural } from "../../../base/text/format";
-import { listedKeysMax } from "../../../service/restore/key-groups";
 import type { Deletion, PlanReport } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
@@ -16,7 +15,7 @@ import { commands, curlJson } from "../keys/commands";
 import { deletionsHref, forRoot, previewHref, previewOf, seeOther, sentenceOf } from "./common";
 import { deletionContent } from "./deletion-form";
 import { intoFlag, previewCommand, searchOf, targetOf } from "./deletion-search";
-import { EffectSection, KeyList } from "./effects";
+import { EffectSection, KeyList, listedKeysMax } from "./effects";
 import { Screen, StepButtons } from "./flow";
 import { bytesOfKey, RemarkList } from "./undelete-result";
 

@@ -3,12 +3,7 @@ import { GrpcCode, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
-
-export interface Space {
-  readonly quotaBytes: number;
-  /** How much the database may still grow. */
-  readonly freeBytes: number;
-}
+import type { Commit, Space, Store } from "./store";
 
 /** A large write leaves this share of the quota to other clients. */
 const reservedShare = 0.05;
@@ -46,21 +41,18 @@ export function growthBytesOf({ success }: TxnRequest): number {
   return bytes;
 }
 
-export type Commit = (txn: TxnRequest) => Promise<boolean>;
-
-/** Wraps `commit` with a check of the database quota. `needsCheck` gets the transaction's size, and can skip the check. */
-export function checkingSpace(
-  commit: Commit,
-  space: () => Space | undefined | Promise<Space | undefined>,
-  needsCheck: (bytes: number) => boolean,
-): Commit {
+/** Wraps `commit` with a check of the database quota, which starts once much has been written. Small runs are like any other write. */
+export async function checkingSpace(commit: Commit, store: Pick<Store, "space">): Promise<Commit> {
+  const spaceBefore = await store.space?.();
+  let writtenBytes = 0;
   // Concurrent transactions are not yet reflected in the reported free space, so they are counted here.
   let inFlightBytes = 0;
   return async (txn) => {
     const bytes = growthBytesOf(txn);
     inFlightBytes += bytes;
     try {
-      if (needsCheck(bytes)) requireSpace(txn, inFlightBytes, await space());
+      if (isLarge((writtenBytes += bytes), spaceBefore))
+        requireSpace(txn, inFlightBytes, await store.space!());
       return await commit(txn);
     } finally {
       inFlightBytes -= bytes;

@@ -1,0 +1,61 @@
+/** The Kubernetes objects among the keys of a plan. Only a plan that has some is subject to their rules. */
+import { toBinaryString } from "../base/bytes";
+import type { KeyValue } from "../proto/gen/etcd/kv_pb";
+import type { Write, WriteList } from "../service/kv/batches";
+import { mayBeObjectKey } from "../service/write-back/dependencies";
+import { requireActive } from "../service/write-back/member-store";
+import type { Tally } from "../service/write-back/tally";
+import type { Step } from "../service/write-back/step";
+import { WriteBack } from "../service/write-back/write-back";
+import { storedObjectOf } from "../values/kubernetes/stored-object";
+import { PackedWrites } from "./packed-writes";
+import type { ServiceAccess } from "./store";
+
+/** Past this, further owners are checked only if they are workloads, whose keys can be derived. */
+const unwrittenBytesMax = 16 * 1024 * 1024;
+
+export interface PlannedWrites {
+  /** `bytes` is the memory that the list occupies. */
+  readonly writes: WriteList & { readonly bytes?: number };
+  readonly objects?: PlannedObjects | undefined;
+}
+
+interface PlannedObjects {
+  readonly forecast: Tally;
+  /** The objects that the plan leaves out. They may be the owners of others. */
+  readonly unwritten: PackedWrites;
+}
+
+export function* stepsOf(writes: WriteList, unwritten: Iterable<Write> = []): Generator<Step> {
+  for (const write of unwritten) yield { ...write, skip: "kept" };
+  yield* writes;
+}
+
+/** How many of the writes the rules for objects will skip. */
+export const withheldOf = ({ writes, objects }: PlannedWrites): number =>
+  writes.length - (objects?.forecast.written ?? writes.length);
+
+const isObject = (key: Uint8Array | undefined, value: Uint8Array | undefined): boolean =>
+  key !== undefined &&
+  value !== undefined &&
+  mayBeObjectKey(key) &&
+  storedObjectOf(toBinaryString(key), value) !== undefined;
+
+export class FoundObjects {
+  readonly #unwritten = new PackedWrites();
+  #isAnyWritten = false;
+
+  add({ key, value, source }: Omit<Write, "base">, current: KeyValue | undefined, isWritten: boolean): void {
+    if (isWritten)
+      this.#isAnyWritten ||=
+        isObject(key, value) || isObject(key, current?.value) || isObject(source?.key, value);
+    else if (this.#unwritten.bytes < unwrittenBytesMax && isObject(key, value))
+      this.#unwritten.push({ key, value, base: 0n });
+  }
+
+  async planned({ services, call }: ServiceAccess, writes: WriteList): Promise<PlannedObjects | undefined> {
+    if (!this.#isAnyWritten) return undefined;
+    const run = new WriteBack(services.browser.storeOf(call), { checkpoint: () => requireActive(call) });
+    return { forecast: await run.forecast(stepsOf(writes, this.#unwritten)), unwritten: this.#unwritten };
+  }
+}
