@@ -33,7 +33,7 @@ const wordsBySubject = {
   replication: `src/consensus/ src/member/ test/sim/ test/check/ end-to-end peer-methods faults/catch-up faults/history
     faults/network faults/scenarios faults/old-copies damaged-leader`,
   rest: "/rest/ /rest- test/parity/",
-  restore: "restore undelete snapshot disaster backup/recovery backup/replay",
+  restore: "restore undelete write-back/ snapshot disaster backup/recovery backup/replay",
   safeguards: "safeguard rollback service/records",
   server: "src/server/ compat/process faults/stop restart-files service/jobs service/rpc/",
   settings: "src/config/ settings flags pasted- variable",
