@@ -1,5 +1,7 @@
 /** Offers restores of the running cluster as jobs. `member/restore/` carries them out. */
 import type { Call } from "../../api/call";
+import { thisMember } from "../../api/caller";
+import { PlainCall } from "../../api/plain-call";
 import { GrpcCode, messageOf, StoreError } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
 import type { DoneRestore, RestoreCoordinator, RestoreRequest } from "../../member/restore/coordinator";
@@ -64,7 +66,8 @@ export class Restores {
   }
 
   async #replace(path: string, request: RestoreRequest, job: JobContext): Promise<Restored> {
-    const store = restoredStore(this.member, job);
+    // The restore may replace the users, and end the access of its own caller.
+    const store = restoredStore(this.member, new PlainCall(thisMember));
     const plan = await planWholePause(this.member.state, store);
     let isReplaced = false;
     await using pause = new ControllerPause(store, plan, () => void (isReplaced || requireActive(job)));

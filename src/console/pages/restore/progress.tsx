@@ -219,7 +219,7 @@ function Running({ job, nowMs }: { readonly job: JobView; readonly nowMs: number
 function stageOf({ done, total }: JobView): string {
   if (total === 0) return "Verifying the snapshot.";
   if (2 * done < total) return "Members are downloading the snapshot. Clients are not affected.";
-  return "Members are loading the snapshot, and writes are paused. The restore can no longer be canceled.";
+  return "Keelson pauses any Kubernetes controllers, and the members then load the snapshot. Once they do, writes wait, and the restore cannot be canceled.";
 }
 
 function CopySummary({ of }: { readonly of: Copied }): Html {
