@@ -21,7 +21,9 @@ export interface JobOptions {
   readonly what: string;
   readonly progress?: ProgressOptions;
   /** Appended to the message if the job failed or was canceled, such as "keys that were written remain". */
-  readonly ifIncomplete?: string;
+  readonly ifIncomplete?: string | (() => string);
+  /** Called with the ID of the job, before it is followed. */
+  readonly onStart?: (job: string) => void;
   /** Replaces the message if the job was canceled. */
   readonly ifCanceled?: string;
   /** The command that shows the outcome if contact with the member is lost. */
@@ -40,7 +42,10 @@ export async function awaitJob(client: RestClient, id: string, progress: Progres
  * job fails or is canceled, or if its outcome is unknown. A job that completes despite Ctrl+C counts as completed.
  */
 export async function followJob(client: RestClient, id: string, options: JobOptions): Promise<unknown> {
-  const { what, ifIncomplete, checkWith } = options;
+  const { what, checkWith } = options;
+  options.onStart?.(id);
+  const ifIncomplete =
+    typeof options.ifIncomplete === "function" ? options.ifIncomplete() : options.ifIncomplete;
   const advice = checkWith === undefined ? "" : `; check with ${checkWith}`;
   const interrupt: Interrupt = { exitCode: undefined };
   const onSignal = (signal: NodeJS.Signals): void => {

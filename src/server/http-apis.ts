@@ -31,6 +31,7 @@ import { ProtectionService } from "../service/safeguards/protection";
 import { RollbackService } from "../service/safeguards/rollbacks";
 import { SpaceService } from "../service/browse/space";
 import { WatcherService } from "../service/watch/watchers";
+import { KeyRestores } from "../service/restore/key-restores";
 import { Previews } from "../service/restore/previews";
 import { Undeletes } from "../service/undelete/undeletes";
 import { Restores } from "../service/restore/restores";
@@ -131,7 +132,8 @@ export function createHttpApis(parts: HttpApiParts) {
   const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
   const restores = new Restores(member, jobs);
   const requiresAuth = options.managed?.isSecure === true;
-  const previews = new Previews({ member, jobs, snapshots, restores, requiresAuth });
+  const keyRestores = new KeyRestores(member, jobs);
+  const previews = new Previews({ member, jobs, snapshots, restores, keyRestores, requiresAuth });
   const restServices = {
     ...services,
     store: member.state,

@@ -209,9 +209,11 @@ test("a restored prefix keeps later writes elsewhere, and its changes can be und
 
   await api.put({ "config/shop/later": "kept" });
   await visit(page, result);
-  await follow("Review or undo the changes");
-  await press("Undo all");
-  expect(await page.locator(".first-keys .tag").allTextContents()).toEqual(Array(6).fill("Delete"));
+  await press("Review or undo the changes");
+  await page.getByText("Only the restore's own writes are reverted").waitFor();
+  await press("Restore, and delete 6 keys");
+  await page.getByText("0 keys written, 6 keys deleted").waitFor();
+  expect(await api.values("config/")).toEqual({ "config/shop/later": "kept" });
   await page.context().close();
 });
 

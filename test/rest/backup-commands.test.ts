@@ -157,8 +157,8 @@ test("the printed undo of a restore of keys leaves later writes alone", async ()
   const printed = await ok(`restore --to-revision ${revision} --keep-added --yes`);
   expect(printed).toContain("This applies to all keys. To restore only some, pass --prefix.");
   await put({ "undo/later": "kept" });
-  const [, undo] = /keelson (ctl restore .*) ''$/m.exec(printed)!;
-  await ok(`${undo} --yes`, "");
+  const [, undo] = /keelson (restore --undo .*)$/m.exec(printed)!;
+  await ok(`${undo} --yes`);
   expect(await values("undo/")).toEqual({ "undo/a": "mistake", "undo/later": "kept" });
 });
 
@@ -182,7 +182,9 @@ test("a moment is restored after compaction, and only within its prefix", async 
     "cannot replace",
   );
   await ask("DELETE", `/previews/${id}`);
-  expect(await ok("restore --to before-deploy --yes")).toMatch(/ restore --rev \d+\.\.\d+ --prefix m\/\n$/);
+  expect(await ok("restore --to before-deploy --yes")).toMatch(
+    /Restored prefix m\/: .*\n.*\n  keelson restore --undo \S+\n$/,
+  );
   expect({ ...(await values("m/")), ...(await values("other")) }).toEqual({ "m/a": "old", other: "new" });
 });
 
@@ -213,7 +215,7 @@ test("a protected prefix stops only a restore that would delete in it, and skipp
   expect(await values("p/")).toEqual({ "p/a": "old" });
   expect(await keelson(`restore --to-revision ${revision} --only-key p/lock --yes`)).toMatchObject({
     code: 0,
-    out: expect.stringMatching(/ restore --rev \d+\.\.\d+ p\/lock\n$/),
+    out: expect.stringMatching(/ restore --undo \S+\n$/),
     error: expect.stringContaining("will not expire"),
   });
 });

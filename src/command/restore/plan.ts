@@ -3,7 +3,7 @@ import { countOf, plural } from "../../base/text/format";
 import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import type { CopyResult } from "../../service/restore/copy-back";
-import { keptLocksText, lostSafeguardsText } from "../../service/restore/wording";
+import { keptLocksText, lostSafeguardsText, undoScopeText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { Failure } from "../framework/failure";
 import { plainScreen, table } from "../framework/screen";
@@ -25,6 +25,7 @@ export interface Plan {
   /** "replace" swaps the whole store atomically. "keys" writes the keys that differ. */
   readonly mode: "replace" | "keys";
   readonly scope: Scope;
+  readonly isUndo: boolean;
   readonly deletesAdded: boolean;
   readonly withUsers: boolean;
   /** The store's revision at the comparison. */
@@ -32,7 +33,7 @@ export interface Plan {
   readonly counts: Counts;
   /** The first keys that differ. */
   readonly rows: readonly Row[];
-  /** Absent if no key differs, or if the member runs a release before 0.3.0. */
+  /** Absent if no key differs. */
   readonly forecast?: ForecastJson;
 }
 
@@ -94,22 +95,24 @@ export function changesOf({ counts, deletesAdded }: Plan): number {
   return counts.changed + counts.deleted + (deletesAdded ? counts.added : 0);
 }
 
-/** How to undo a restore of keys. The command repeats the scope, which may have come from a moment. */
-export function undoLines({ revision, scope }: Plan, result: Partial<CopyResult>): string[] {
-  const { revisionBefore: before, revisionAfter: after } = result;
+/** The command that undoes the restore of keys that ran as `job`. Undefined for a member of 0.8.0, which has no such undo. */
+export function undoCommandOf({ forecast }: Plan, job: string): string | undefined {
+  // That release does not report locks either.
+  return forecast?.locks === undefined ? undefined : `keelson restore --undo ${safe(job)}`;
+}
+
+export function undoLines(plan: Plan, job: string, { revisionBefore, revisionAfter }: CopyResult): string[] {
+  const command = undoCommandOf(plan, job);
+  if (command !== undefined)
+    return ["To undo this, without reverting the writes of other clients:", `  ${command}`];
+  const { scope } = plan;
   const name = argumentOf(scope.name) ?? safe(scope.name);
-  if (before !== undefined && after !== undefined) {
-    const flags = `--rev ${safe(before)}..${safe(after)}${scope.kind === "prefix" ? " --prefix" : ""}`;
-    // After "--", the user could not append the flags for logging in, so it appears only if the key looks like a flag.
-    const argument = scope.name.toString().startsWith("-") ? `-- ${name}` : name;
-    return ["To undo this, without reverting later writes:", `  keelson ctl restore ${flags} ${argument}`];
-  }
-  // Members of release 0.6.0 and earlier do not report the revisions.
-  const flags =
-    scope.name.length === 0 ? "--keys-only" : `${scope.kind === "key" ? "--only-key" : "--prefix"} ${name}`;
+  const flags = `--rev ${safe(revisionBefore)}..${safe(revisionAfter)}${scope.kind === "prefix" ? " --prefix" : ""}`;
+  // After "--", the user could not append the flags for logging in, so it appears only if the key looks like a flag.
+  const argument = scope.name.toString().startsWith("-") ? `-- ${name}` : name;
   return [
-    `To undo this, and all later writes to ${scopeText(scope)}:`,
-    `  keelson restore --to-revision ${safe(revision)} ${flags}`,
+    "To undo this, and what other clients wrote during the restore:",
+    `  keelson ctl restore ${flags} ${argument}`,
   ];
 }
 
@@ -131,7 +134,7 @@ export function planLines(plan: Plan): string[] {
     rows,
     plainScreen,
   );
-  const isUnlimited = scope.name.length === 0 && preview.origin !== "undo";
+  const isUnlimited = scope.name.length === 0 && !plan.isUndo;
   const namesRevision =
     preview.origin === "history" || preview.origin === "undo" || plan.point === preview.holds!.revision;
   const revision = namesRevision ? "" : ` (revision ${preview.holds!.revision})`;
@@ -175,7 +178,8 @@ export function skipsOf(
   return groups.flatMap(([count = 0, first = [], reason]) => (count === 0 ? [] : { count, first, reason }));
 }
 
-function addedKeyLines({ mode, scope, counts, deletesAdded }: Plan): string[] {
+function addedKeyLines({ mode, scope, counts, deletesAdded, isUndo, preview }: Plan): string[] {
+  if (isUndo && preview.origin === "history") return [undoScopeText];
   // A single key that existed at the restore point is overwritten, so --keep-added has no effect.
   if (scope.kind === "key" && counts.added === 0) return newerKeysLines(scope, true);
   const keep = `To keep them, pass --keep-added${mode === "replace" ? ", which restores only keys" : ""}.`;
@@ -207,14 +211,11 @@ function effectLines({ mode, scope, withUsers, preview, forecast }: Plan): strin
     withUsers
       ? `Users and roles are replaced: ${plural(users, "user")}, authentication ${authEnabled || preview.keepsAuth ? "enabled" : "DISABLED"}.`
       : "Users and roles are not changed.",
-    ...(withUsers ? accessLines(preview) : []),
+    ...(withUsers ? accessLines(preview.access!) : []),
   ];
 }
 
-function accessLines({ access }: PreviewJson): string[] {
-  // Members of release 0.4.0 and earlier do not compare access.
-  if (access === undefined)
-    return ["Issuers are replaced too. Access that was removed since is granted again."];
+function accessLines(access: NonNullable<PreviewJson["access"]>): string[] {
   const list = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", title, ...lines.map((line) => `  ${safe(line)}`)];
   return [

@@ -4,6 +4,7 @@ import { printableJson } from "../../base/text/printable-json";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean } from "../../config/flag-types";
 import type { PreviewJson } from "../../rest/operations/restore";
+import { isKeyRestoreId } from "../../service/restore/restore-id";
 import { withoutLeaseWarning } from "../../service/write-back/revert";
 import { skippedLocksText } from "../../service/restore/wording";
 import { type ObjectsResult, objectWarnings } from "../../service/write-back/tally";
@@ -27,6 +28,7 @@ import {
   type Plan,
   planLines,
   skipsOf,
+  undoCommandOf,
   undoLines,
   withForecast,
 } from "./plan";
@@ -97,7 +99,10 @@ export const restoreCommand = command({
     const remote = await Remote.of(flags);
     if (flags.list === true) return listRestores(remote, flags.writeOut);
     if (flags.confirm !== undefined) return discardPreviousState(remote, flags.confirm, flags);
-    const undone = flags.undo === undefined ? undefined : await findRestore(remote, flags.undo);
+    const undone =
+      flags.undo === undefined || isKeyRestoreId(flags.undo)
+        ? undefined
+        : await findRestore(remote, flags.undo);
     const opening = await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say);
     await using open = new OpenPreview(remote, opening, flags);
     return await new Session(open, call).run(flags.withUsers ?? undone?.withUsers ?? false);
@@ -137,7 +142,7 @@ class Session {
   }
 
   async #plan(preview: PreviewJson, withUsers: boolean): Promise<Plan> {
-    const { prefix, onlyKey, keysOnly, keepAdded = false, limit } = this.call.flags;
+    const { prefix, onlyKey, keysOnly, keepAdded = false, limit, undo } = this.call.flags;
     const isHistory = preview.origin === "history";
     if (isHistory && withUsers)
       throw new Failure(1, "retained history does not include users; pass --from to use a backup instead");
@@ -154,6 +159,7 @@ class Session {
       point: pointOf(this.call.flags),
       mode,
       scope,
+      isUndo: undo !== undefined,
       deletesAdded: !keepAdded,
       withUsers: withUsers && !isPartial,
       ...comparison,
@@ -184,16 +190,24 @@ class Session {
 
   async #copy(plan: Plan): Promise<number> {
     const { scope, revision } = plan;
+    let job = "";
     const copied = await this.open.run("copy", copyRequestOf(plan), {
       what: "the restore",
-      ifIncomplete: `some keys may have been restored; the previous revision is ${revision}`,
+      onStart: (id) => (job = id),
+      ifIncomplete() {
+        const undo = undoCommandOf(plan, job);
+        return `some keys may have been restored; ${undo === undefined ? `the previous revision is ${revision}` : `to undo that, run ${undo}`}`;
+      },
       checkWith: "--dry-run",
     });
     const { written, deleted, expired, conflicts, firstConflicts, dependents = 0, locks = 0 } = copied;
     const skipped = expired + conflicts + dependents + locks;
-    this.#report(plan, copied, [
-      `${skipped === 0 ? `Restored ${scopeText(scope)}` : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
-      ...undoLines(plan, copied),
+    const done =
+      plan.isUndo && scope.name.length === 0 ? "Undid the restore" : `Restored ${scopeText(scope)}`;
+    const result = { ...copied, ...(undoCommandOf(plan, job) !== undefined && { restore: job }) };
+    this.#report(plan, result, [
+      `${skipped === 0 ? done : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
+      ...(written + deleted > 0 ? undoLines(plan, job, copied) : []),
     ]);
     const { say } = this.call;
     if (copied.withoutLease === true) say(`warning: ${withoutLeaseWarning}`);

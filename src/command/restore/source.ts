@@ -7,6 +7,7 @@ import { timeHint } from "../../base/text/time";
 import { BadUsage } from "../../config/bad-usage";
 import { BadValue, boolean, custom } from "../../config/flag-types";
 import { decryptedUpload, IdentityRequired } from "../../service/restore/identities";
+import { restoreIdPattern } from "../../service/restore/restore-id";
 import { seriesFlag, withQuery } from "../backup/common";
 import { identityHeaders } from "../backup/identity-header";
 import { base64Of } from "../framework/byte-text";
@@ -44,7 +45,10 @@ const sources = {
   backup: flag(nonEmpty("name"), "restore this backup; see keelson backup list"),
   snapshot: flag(nonEmpty("name"), "restore this stored snapshot; see keelson snapshot list"),
   file: flag(nonEmpty("file"), "upload and restore this Keelson or etcd snapshot file"),
-  undo: flag(restoreId, "undo this restore: return to the previous state, unless that was discarded"),
+  undo: flag(
+    matching("id", new RegExp(restoreIdPattern), "a restore ID, as printed by keelson restore"),
+    "undo the restore with this ID: revert the keys that it wrote, or return to the store that it replaced",
+  ),
 };
 export const sourceNames = Object.keys(sources);
 

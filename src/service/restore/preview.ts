@@ -1,7 +1,9 @@
 /** What clients see of a preview. */
 import type { RestorePoint } from "../../backup/restore-plan";
+import type { Revision } from "../../base/ids";
+import type { Moment } from "../../state/safeguards/moments";
 import type { SnapshotFacts } from "../../storage/snapshot-file";
-import type { RetainedKeys } from "./retained-keys";
+import type { RevisionSet } from "./revision-set";
 
 export type PreviewFacts = Pick<
   SnapshotFacts,
@@ -14,6 +16,21 @@ export interface DeletionTarget {
   readonly name: string;
   /** For a namespace: the API server's `--etcd-prefix`. Needed only if several API servers have that namespace. */
   readonly apiPrefix?: string | undefined;
+}
+
+/** The keys of an earlier revision in this member's own history. */
+export interface RetainedKeys {
+  readonly revision: Revision;
+  /** A binary string. */
+  readonly prefix: string;
+  /** The moment that retains `revision`. Set only if that revision is compacted. */
+  readonly moment?: Moment | undefined;
+  /** Set to undo a restore of keys. Only keys whose last write is in `revisions` then differ from the store. */
+  readonly undo?: {
+    readonly restore: string;
+    readonly revisions: RevisionSet;
+    readonly warnings: readonly string[];
+  };
 }
 
 /** The source that a preview was opened from. The console uses it to build the equivalent `keelson restore` command. */
@@ -41,10 +58,15 @@ export interface Preview {
   readonly facts?: PreviewFacts;
   /** Set if authentication stays enabled even if the snapshot's users are restored (`--secure`). */
   readonly keepsAuth?: true;
-  /** Damaged backups that were skipped to get this snapshot. Absent if there are none. */
+  /** Damaged backups that were skipped, or writes that an undo may miss. Absent if there are none. */
   readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */
   readonly error?: string;
+}
+
+/** Whether the preview undoes a restore of keys. */
+export function isKeyUndo({ origin }: Pick<Preview, "origin">): boolean {
+  return origin.kind === "history" && origin.undo !== undefined;
 }
 
 /** The prefix of the keys that a preview covers, as a binary string. The preview has no information on other keys. */

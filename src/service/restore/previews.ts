@@ -3,7 +3,7 @@
  * not survive a restart.
  */
 import { readdirSync } from "node:fs";
-import { mkdir, open, rename, rm } from "node:fs/promises";
+import { mkdir, rename, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
@@ -18,11 +18,9 @@ import { compressedDataLevel, restoreKeepsLocksLevel } from "../../base/feature-
 import { waitIn } from "../../base/trace";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
-import { encodePieces } from "../../storage/encryption/sealed-file";
 import type { Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { DatabaseFullError, DatabaseJobError } from "../../storage/jobs/job-thread";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
-import { refuseWithoutSpace } from "../../storage/jobs/free-space";
 import type { JobContext, Jobs, JobView } from "../jobs";
 import { readOnlyRefusalOf } from "../read-only";
 import { ownerPrefixOf } from "../relay";
@@ -33,9 +31,19 @@ import { jobWriteBack, requireActive, restoredStore } from "../write-back/member
 import type { Tally } from "../write-back/tally";
 import { WriteBack } from "../write-back/write-back";
 import { boundsOf, copiedOf, type CopyOrder, type CopyResult, planCopy } from "./copy-back";
-import { type DeletionTarget, type Preview, type PreviewFacts, type PreviewOrigin, scopeOf } from "./preview";
+import type { KeyRestores } from "./key-restores";
+import { OpenedHistory } from "./opened-history";
+import {
+  type DeletionTarget,
+  type Preview,
+  type PreviewFacts,
+  type PreviewOrigin,
+  type RetainedKeys,
+  scopeOf,
+} from "./preview";
+import { type Pieces, receiveFile } from "./receive-file";
 import { planWholePause, tallyReplacement } from "./replacement";
-import { type RetainedKeys, retainedRecords } from "./retained-keys";
+import { isKeyRestoreId } from "./restore-id";
 import type { DoneRestore, Restored, Restores } from "./restores";
 import { skippedLocksText } from "./wording";
 
@@ -44,7 +52,6 @@ type Host = MemberWith<"health" | "requests" | "space" | "state" | "storage">;
 export type { Counts, Level, LevelRow, RestoredAccess };
 
 type CopyWish = Omit<CopyOrder, "seenRevision">;
-type Pieces = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /** `revision` and `counts` are those of the comparison that the forecast is based on. */
 interface Forecast extends Pick<Level, "revision" | "counts"> {
@@ -92,6 +99,7 @@ interface PreviewsParts {
   readonly jobs: Jobs;
   readonly snapshots: StoredSnapshots;
   readonly restores: Restores;
+  readonly keyRestores: KeyRestores;
   /** Set by `--secure`. */
   readonly requiresAuth?: boolean;
 }
@@ -117,8 +125,6 @@ interface Held {
 const previewsMax = 3;
 const unusedMsMax = 30 * 60_000;
 const lookMs = 60_000;
-/** `#receive` syncs the file and checks the free disk space each time it has written this many bytes. */
-const receivedStepBytes = 4 * 1024 ** 2;
 const sourceLengthMax = 200;
 const standbyRestoreText =
   "this cluster is a read-only standby; restore into its source or into a new cluster";
@@ -205,18 +211,13 @@ export class Previews {
     return this.#use(held, work);
   }
 
-  /** Opens a copy of the keys at an earlier revision. It has no leases or users, so it cannot replace the store. */
+  /** Opens the keys at an earlier revision. The preview has no leases or users, so it cannot replace the store. */
   openRetained(label: string, keys: RetainedKeys, call: Call): Preview {
-    const { member } = this.parts;
-    const facts = { ...onlyKeys, revision: keys.revision };
     return this.#start(label, { kind: "history", ...keys }, call, async (snapshot, _file, job) => {
-      const { progress } = partOf(job, 1, 3);
-      await snapshot.openRecords(
-        retainedRecords(member, keys),
-        member.storage.housekeeping.checkpointBytes,
-        progress,
-      );
-      return { facts, warnings: [] };
+      await (snapshot as OpenedHistory).fill(job.progress.bind(job));
+      const { same, changed, deleted } = (await snapshot.level(countsQuery(keys.prefix))).counts;
+      const facts = { ...onlyKeys, revision: keys.revision };
+      return { facts, warnings: keys.undo?.warnings ?? [], keys: same + changed + deleted };
     });
   }
 
@@ -230,7 +231,11 @@ export class Previews {
     const job = jobs.start("open snapshot", call, async (context) =>
       this.#open(await begun.promise, load, context),
     );
-    const snapshot = new OpenedSnapshot(join(this.#folder, id, "state.db"), member.storage.encryption.keys);
+    const path = join(this.#folder, id, "state.db");
+    const snapshot =
+      origin.kind === "history"
+        ? new OpenedHistory(path, member, origin)
+        : new OpenedSnapshot(path, member.storage.encryption.keys);
     const preview: Preview = { id, source, origin, job: job.id, ...(requiresAuth && { keepsAuth: true }) };
     const held = { preview, snapshot, resetIndex: member.state.resetIndex, usedAtMs: 0, users: 1 };
     this.#held.set(id, held);
@@ -251,21 +256,23 @@ export class Previews {
   }
 
   #sourceOf(info: SnapshotInfo): FileSource {
-    const fetch: Fetch = (path, job) => this.#receive(this.#piecesOf(info, job), path);
+    const fetch: Fetch = (path, job) => receiveFile(this.parts.member, this.#piecesOf(info, job), path);
     return { label: info.name, origin: { kind: "snapshot", name: info.name }, fetch };
   }
 
   /**
-   * Opens a preview of the database that the restore `id` replaced. Members keep that database until the restore is
-   * confirmed.
+   * Opens the preview that undoes the restore `id`. For a restore of the whole store, that is the database that it
+   * replaced, which members keep until the restore is confirmed.
    */
   async openBefore(id: string, call: Call): Promise<Preview> {
-    const { restores, snapshots } = this.parts;
+    const { restores, keyRestores, snapshots } = this.parts;
+    if (isKeyRestoreId(id))
+      return this.openRetained(`the keys before restore ${id}`, await keyRestores.undoOf(id), call);
     const { holder, revision } = await restores.findPreviousState(id);
     const fetch: Fetch = async (path, job) => {
       const info = await snapshots.take(holder, partOf(job, 0, 2), false, id);
       try {
-        await this.#receive(this.#piecesOf(info, partOf(job, 1, 2)), path);
+        await receiveFile(this.parts.member, this.#piecesOf(info, partOf(job, 1, 2)), path);
       } finally {
         // If this fails, the temporary snapshot expires a minute after its last read.
         await snapshots.remove(info.name).catch(() => {});
@@ -280,7 +287,7 @@ export class Previews {
     const received = `${hex16(this.parts.member.randomId())}.upload`;
     try {
       await mkdir(this.#folder, { recursive: true, mode: 0o700 });
-      await this.#receive(pieces, join(this.#folder, received));
+      await receiveFile(this.parts.member, pieces, join(this.#folder, received));
       const fetch: Fetch = (path) => rename(join(this.#folder, received), path);
       return this.open({ label: name, origin: { kind: "file", name }, fetch }, call);
     } catch (error) {
@@ -289,37 +296,6 @@ export class Previews {
         throw error;
       throw failedPrecondition(`not enough disk space for the snapshot: ${messageOf(error)}`);
     }
-  }
-
-  /**
-   * Writes `pieces` to a new file. Throws if that would leave too little disk space for the next SQLite checkpoint,
-   * because the member would then refuse client writes.
-   */
-  async #receive(pieces: Pieces, path: string): Promise<void> {
-    await using file = await open(path, "wx", 0o600);
-    const { space, storage } = this.parts.member;
-    let isDropped = false;
-    // The sender may be stalled, so the space is freed without waiting for the next piece.
-    const stop = space.onTight(() => {
-      isDropped = true;
-      file.truncate().catch(() => {});
-    });
-    using _ = { [Symbol.dispose]: stop };
-    const requireKept = (): void => {
-      if (isDropped) throw new DatabaseFullError("the remaining space is needed for clients' writes");
-    };
-    let checkedBytes = 0;
-    for await (const piece of encodePieces(pieces, storage.encryption.keys)) {
-      requireKept();
-      if (checkedBytes < piece.length) {
-        await file.datasync();
-        checkedBytes = Math.max(receivedStepBytes, piece.length);
-        refuseWithoutSpace(dirname(path), checkedBytes + storage.housekeeping.checkpointBytes);
-      }
-      checkedBytes -= piece.length;
-      await file.appendFile(piece);
-    }
-    requireKept();
   }
 
   async *#piecesOf({ name, bytes }: SnapshotInfo, job: JobContext): AsyncGenerator<Uint8Array> {
@@ -424,7 +400,7 @@ export class Previews {
     seenRevision: number | undefined,
     call: Call,
   ): Promise<JobView<CopyResult>> {
-    const { member, jobs, restores } = this.parts;
+    const { member, jobs, restores, keyRestores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await waitIn("consensus", call, member.linearizable());
     const readOnly = readOnlyRefusalOf(member, "keys");
@@ -442,15 +418,18 @@ export class Previews {
       );
     if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision))
       throw failedPrecondition("the store was replaced after the comparison; compare again");
-    return jobs.start("copy back", call, (job) =>
-      this.#use(held, async (snapshot): Promise<CopyResult> => {
-        const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
-        const revisionBefore = String(member.state.revision);
-        const store = restoredStore(member, job);
-        const run = jobWriteBack(store, job, order.kind === "key" ? 1 : changed + deleted + added, snapshot);
-        const copied = copiedOf(await run.write(planCopy(snapshot, order, store)));
-        return { ...copied, revisionBefore, revisionAfter: String(member.state.revision) };
-      }),
+    return keyRestores.track(`${id} ${order.kind} ${order.name}`, (onCommit) =>
+      jobs.start("copy back", call, (job) =>
+        this.#use(held, async (snapshot): Promise<CopyResult> => {
+          const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
+          const revisionBefore = String(member.state.revision);
+          const store = restoredStore(member, job);
+          const total = order.kind === "key" ? 1 : changed + deleted + added;
+          const run = jobWriteBack(store, job, total, snapshot, onCommit);
+          const copied = copiedOf(await run.write(planCopy(snapshot, order, store)));
+          return { ...copied, revisionBefore, revisionAfter: String(member.state.revision) };
+        }),
+      ),
     );
   }
 

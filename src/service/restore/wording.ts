@@ -8,6 +8,10 @@ export function newerKeysText(areKept: boolean): string {
   return `Keys created after the restore point will be ${areKept ? "kept" : "deleted"}.`;
 }
 
+/** Replaces {@link newerKeysText} in the preview that undoes a restore of keys. */
+export const undoScopeText =
+  "Only the restore's own writes are reverted. Keys that other clients wrote during or after it are not changed.";
+
 export const lostSafeguardsText =
   "Moments and pending rollbacks are permanently deleted, even if you undo the restore.";
 

@@ -11,7 +11,7 @@ import type { JobContext } from "../jobs";
 import { batchBytesMax, batchKeysMax } from "../kv/batches";
 import { spaceOf } from "./quota-space";
 import type { Current, Store } from "./store";
-import { WriteBack } from "./write-back";
+import { type OnCommit, WriteBack } from "./write-back";
 
 export function currentOf({ store }: StateMachine, key: string, withValue: boolean): Current | undefined {
   const entry = store.index.find(key);
@@ -71,10 +71,12 @@ export function jobWriteBack(
   job: JobContext,
   total: number,
   snapshot: OpenedSnapshot,
+  onCommit?: OnCommit,
 ): WriteBack {
   const run: WriteBack = new WriteBack(store, {
     checkpoint: () => requireActive(job),
     onProgress: () => job.progress(Math.min(run.tally.done, total), total),
+    onCommit,
     async *reread(keys) {
       for await (const records of snapshot.records(keys, batchKeysMax, batchBytesMax))
         yield* records.map((record) => recordValue(record));

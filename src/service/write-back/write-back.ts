@@ -1,6 +1,7 @@
 /** The one writer of restores, undeletes, undos, imports and copies. `README.md` describes its steps. */
 import { pacer } from "../../api/pacer";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
+import { StoreError } from "../../base/errors";
 import { isLease, phases } from "../../values/kubernetes/write-rules";
 import {
   batchBytesMax,
@@ -26,10 +27,14 @@ import { type Outcome, Tally } from "./tally";
 
 type Sent = Step & Partial<ObjectWrite>;
 
+/** Gets the revision of each transaction that writes the plan, or "unknown" for one that may have been committed. */
+export type OnCommit = (revision: bigint | "unknown") => void;
+
 export interface WriteOptions {
   /** Called before each transaction, and while the run waits. Throws to cancel the run. */
   readonly checkpoint?: () => void | Promise<void>;
   readonly onProgress?: () => void;
+  readonly onCommit?: OnCommit | undefined;
   /** Yields the values of these keys in order. If it is set, the values of objects are not kept in memory. */
   readonly reread?: (keys: readonly string[]) => Many<Uint8Array>;
   /** If set, a write that exceeds the store's request limit is withheld with this reason, instead of failing the run. */
@@ -163,7 +168,8 @@ export class WriteBack<Target extends ReadableStore = Store> {
     try {
       revision = await withinRate(() => this.#commit!(txnOf(batch)));
     } catch (error) {
-      const { oversizedReason } = this.options;
+      const { oversizedReason, onCommit } = this.options;
+      if (error instanceof StoreError && !error.definite) onCommit?.("unknown");
       if (oversizedReason !== undefined && batch.length === 1 && isTooLarge(error))
         return this.#count("withheld", batch[0]!, oversizedReason);
       const rest = isRefused(error, "leaseNotFound") ? await this.#withoutExpired(batch) : batch;
@@ -171,6 +177,7 @@ export class WriteBack<Target extends ReadableStore = Store> {
       return this.#send(rest);
     }
     if (revision === undefined) return this.#sendUnchanged(batch);
+    this.options.onCommit?.(revision);
     // Concurrent transactions can return in any order.
     if (revision > (this.tally.revision ?? 0n)) this.tally.revision = revision;
     return this.#countWritten(batch);

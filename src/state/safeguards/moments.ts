@@ -265,8 +265,9 @@ export class Moments {
   /**
    * Reads the first keys of the moment in [low, high), up to a size limit. The range must lie within the moment's
    * prefix. Compaction may run between calls. Throws the refusals `momentNotFound` and `momentLost`.
+   * "changed" leaves out the keys that have not been written since the moment.
    */
-  read(moment: Moment, low: string, high: string | undefined): MomentSlice {
+  read(moment: Moment, low: string, high: string | undefined, keys: "all" | "changed" = "all"): MomentSlice {
     if (!this.#exists(moment.id)) throw refuse("momentNotFound");
     if (this.usageOf(moment).lost) throw refuse("momentLost");
     const { index, rows } = this.#store;
@@ -275,13 +276,14 @@ export class Moments {
     let end = high;
     const found: [key: string, source: Uint8Array | number][] = [];
     let visits = 0;
-    index.walk(low, end, (key, entry) => {
+    const since = keys === "changed" ? moment.revision : -1;
+    index.walkChanged(low, end, since, (key, entry) => {
       if (visits++ === sliceKeys) {
         end = key;
         return false;
       }
       const sequence = entry.sequenceAt(moment.revision);
-      if (sequence > 0) found.push([key, sequence]);
+      if (sequence > 0 && entry.main > since) found.push([key, sequence]);
       return true;
     });
     const saved = this.#versions.page(versionsOf(moment.id), hexOf(low), sliceKeys, end && hexOf(end));

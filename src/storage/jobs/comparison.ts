@@ -61,6 +61,14 @@ export interface Difference {
   readonly writtenAt: Revision;
 }
 
+/** A key that the running store has written since the snapshot. A record is undefined where the key does not exist. */
+export interface ChangedKey {
+  readonly key: string;
+  readonly old: Uint8Array | undefined;
+  readonly now: Uint8Array | undefined;
+  readonly writtenAt: Revision;
+}
+
 export type Bounds = Pick<KeyRange, "low" | "high">;
 
 const pageRows = 512;
@@ -75,12 +83,22 @@ const differingKeys = "keys INDEXED BY differing";
 const rememberedCountMin = 100;
 const rememberedCountsMax = 2_000;
 
+/** Null for a tombstone. */
+function hashOf(
+  record: Uint8Array,
+  { valueStart, valueEnd, version, lease } = parseRecord(record),
+): bigint | null {
+  return version === 0
+    ? null
+    : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)) ^ lease);
+}
+
 export class Comparison {
   readonly #keys: Database;
   readonly #snapshot: Journal;
   readonly #rows: RevisionRows;
   readonly #step: () => void;
-  /** Caches how many keys the snapshot has in each key range. The snapshot never changes, so the counts stay valid. */
+  /** Caches how many keys the snapshot has in each key range. Only `saveChanges` makes the counts invalid. */
   readonly #snapshotCounts = new Map<string, number>();
   /** How far the running store has been read. */
   #seen = { path: "", revision: 0, sequence: 0 };
@@ -123,6 +141,29 @@ export class Comparison {
     this.#seen = { path, revision, sequence: nextSequence - 1 };
   }
 
+  /**
+   * Replaces {@link follow} if the caller finds the changes. The snapshot then starts empty, and gets a key's old record
+   * from its first change. "known" ignores the keys that have had none.
+   */
+  saveChanges(changes: readonly ChangedKey[], keys: "all" | "known"): void {
+    const update = this.#keys.query("UPDATE keys SET new_hash = ?2, new_at = ?3 WHERE key = ?1");
+    const insert = this.#keys.query(
+      "INSERT INTO keys (key, new_hash, new_at, old_hash, old_at) VALUES (?, ?, ?, ?, ?)",
+    );
+    this.#snapshotCounts.clear();
+    this.#keys.run("BEGIN");
+    try {
+      for (const { key, old, now, writtenAt } of changes) {
+        const row = [fromBinaryString(key), now ? hashOf(now) : null, writtenAt] as const;
+        if (update.run(...row).changes > 0 || keys === "known") continue;
+        insert.run(...row, old ? hashOf(old) : null, old ? this.#rows.append(1, 0, old) : null);
+      }
+    } finally {
+      if (this.#keys.inTransaction) this.#keys.run("COMMIT");
+      this.#snapshot.commit();
+    }
+  }
+
   #read(side: "old" | "new", journal: Journal, after: number, progress: ReportProgress): void {
     const rows = new RevisionRows(journal);
     const { nextSequence, rows: all } = journal.position;
@@ -137,12 +178,8 @@ export class Comparison {
         const page = rows.page(last, pageRows).filter(({ sequence }) => sequence < nextSequence);
         if (page.length === 0) return;
         for (const { sequence, main, record } of page) {
-          const { keyStart, keyEnd, valueStart, valueEnd, version, lease } = parseRecord(record, fields);
-          const hash =
-            version === 0
-              ? null
-              : BigInt.asIntN(64, Bun.hash.xxHash3(record.slice(valueStart, valueEnd)) ^ lease);
-          save.run(record.slice(keyStart, keyEnd), hash, side === "old" ? sequence : main);
+          const { keyStart, keyEnd } = parseRecord(record, fields);
+          save.run(record.slice(keyStart, keyEnd), hashOf(record, fields), side === "old" ? sequence : main);
           last = sequence;
         }
         progress((done += page.length), all.count);

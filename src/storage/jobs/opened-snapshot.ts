@@ -6,7 +6,7 @@ import type { DataKeys } from "../../base/crypto/data-keys";
 import type { ReportProgress } from "../../base/ports";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import type { SnapshotFacts } from "../snapshot-file";
-import type { Bounds, Difference, Level, LevelQuery } from "./comparison";
+import type { Bounds, ChangedKey, Difference, Level, LevelQuery } from "./comparison";
 import { JobThread } from "./job-thread";
 import type { PreviewJob, ProvenFile } from "./preview-worker";
 
@@ -55,6 +55,14 @@ export class OpenedSnapshot {
     return this.#worker.run({ kind: "follow", path }, progress);
   }
 
+  protected saveChanges(
+    changes: readonly ChangedKey[],
+    checkpointBytes: number,
+    keys: "all" | "known" = "all",
+  ): Promise<void> {
+    return this.#worker.run({ kind: "changes", changes, keys, checkpointBytes });
+  }
+
   /** Compares the snapshot's users, roles and issuers with those of the database at `path`. */
   access(path: string): Promise<RestoredAccess> {
     return this.#worker.run({ kind: "access", path });
@@ -68,7 +76,10 @@ export class OpenedSnapshot {
     return this.#worker.run({ kind: "record", key });
   }
 
-  /** Yields the records of those `keys` that the snapshot has, in that order. The limits apply to each page. */
+  /**
+   * Yields the records of those `keys` that the snapshot has, in that order. The limits apply to each page. A preview of
+   * the retained history has only the keys that {@link differences} has listed.
+   */
   async *records(keys: readonly string[], keysMax: number, bytesMax: number): AsyncGenerator<Uint8Array[]> {
     for (let at = 0; at < keys.length;) {
       const records = await this.#worker.run<(Uint8Array | undefined)[]>({

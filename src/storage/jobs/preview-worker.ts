@@ -15,7 +15,7 @@ import { StateMachine } from "../../state/state-machine";
 import { half, type SnapshotFacts, snapshotToDatabase } from "../snapshot-file";
 import { openStateDatabase } from "../sqlite";
 import { connect } from "../connection";
-import { type Bounds, Comparison, type LevelQuery } from "./comparison";
+import { type Bounds, type ChangedKey, Comparison, type LevelQuery } from "./comparison";
 import { hashFile } from "./hash-file";
 import { answerJobs } from "./job-thread";
 import { endIfUnwanted } from "./pace";
@@ -38,6 +38,12 @@ export type PreviewJob =
   | { readonly kind: "create"; readonly to: string; readonly keys: SharedArrayBuffer }
   | { readonly kind: "append"; readonly records: readonly Uint8Array[]; readonly checkpointBytes: number }
   | { readonly kind: "index" }
+  | {
+      readonly kind: "changes";
+      readonly changes: readonly ChangedKey[];
+      readonly keys: "all" | "known";
+      readonly checkpointBytes: number;
+    }
   | { readonly kind: "follow" | "access"; readonly path: string }
   | { readonly kind: "level"; readonly query: LevelQuery }
   | { readonly kind: "record"; readonly key: string }
@@ -132,6 +138,12 @@ function append(records: readonly Uint8Array[], checkpointBytes: number): void {
   journal.commit();
 }
 
+function saveChanges({ changes, keys, checkpointBytes }: PreviewJob & { kind: "changes" }): void {
+  const bytes = changes.reduce((sum, { key, old }) => sum + key.length + (old?.length ?? 0), 0);
+  refuseWithoutSpace(dirname(snapshot!.filename), bytes + checkpointBytes);
+  comparison!.saveChanges(changes, keys);
+}
+
 /**
  * The schema's SQL without differences in spelling. Release 0.1.0 wrote the same tables with other case, quotes and
  * spacing, and without NOT NULL on primary keys.
@@ -212,6 +224,8 @@ function perform(job: PreviewJob, tell: ReportProgress): unknown {
       return append(job.records, job.checkpointBytes);
     case "index":
       return index(snapshot!, tell);
+    case "changes":
+      return saveChanges(job);
     case "follow":
       return comparison!.follow(job.path, tell);
     case "access":

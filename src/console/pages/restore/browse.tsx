@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** The third step of a restore: the user chooses keys from those that differ between the restore point and the store. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { type Preview, scopeOf } from "../../../service/restore/preview";
+import { isKeyUndo, type Preview, scopeOf } from "../../../service/restore/preview";
 import type { Counts, LevelRow } from "../../../service/restore/previews";
 import type { Answer } from "../../../api/http/answer";
 import { Empty, NoticeBox } from "../../components/boxes";
@@ -56,7 +56,10 @@ export const browsePage: Page = {
           )}
         >
           {preview.warnings?.map((warning) => (
-            <NoticeBox tone="warn" title="A damaged backup was skipped">
+            <NoticeBox
+              tone="warn"
+              title={isKeyUndo(preview) ? "The undo may be incomplete" : "A damaged backup was skipped"}
+            >
               <p>{warning}</p>
             </NoticeBox>
           ))}

@@ -16,6 +16,7 @@ export const identityFlag = "--identity key.txt";
 function sourceFlags(origin: Exclude<PreviewOrigin, { kind: "deletion" }>): string[] {
   switch (origin.kind) {
     case "history":
+      if (origin.undo !== undefined) return flagText("undo", origin.undo.restore);
       return origin.moment ? flagText("to", origin.moment.name) : [`--to-revision ${origin.revision}`];
     case "snapshot":
       return flagText("snapshot", origin.name);

@@ -3,7 +3,8 @@
 import { toBinaryString } from "../../../base/bytes";
 import { hex16 } from "../../../base/ids";
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
-import { newerKeysText } from "../../../service/restore/wording";
+import { isKeyUndo } from "../../../service/restore/preview";
+import { newerKeysText, undoScopeText } from "../../../service/restore/wording";
 import type { Answer } from "../../../api/http/answer";
 import { byteField } from "../../../api/http/byte-fields";
 import { Problem } from "../../../api/http/problem";
@@ -199,7 +200,8 @@ export const copyPage: Page = {
             The restore will:
           </p>
           <Effects preview={preview} of={tally} unchanged={counts.same} />
-          {newer > 0 && (
+          {isKeyUndo(preview) && <p class="lead">{[undoScopeText, ...(preview.warnings ?? [])].join(" ")}</p>}
+          {newer > 0 && !isKeyUndo(preview) && (
             <p class="lead">
               <strong>{newerKeysText(!deleteAdded)}</strong>{" "}
               {rejection === undefined && <a href={otherHref}>{otherText}</a>}

@@ -2,6 +2,7 @@
 /** The progress of loading a restore point, and the last step of a restore: its progress and result. */
 import type { JobView } from "../../../service/jobs";
 import type { Copied, CopyResult } from "../../../service/restore/copy-back";
+import { isKeyUndo } from "../../../service/restore/preview";
 import type { Restored } from "../../../service/restore/restores";
 import { skippedLocksText } from "../../../service/restore/wording";
 import { type ObjectsResult, objectWarnings } from "../../../service/write-back/tally";
@@ -16,7 +17,6 @@ import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
-import { address } from "../../query";
 import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter, prefixOf } from "../keys/list-url";
 import { forRoot, previewHref, previewOf, sourceHref, sourceText } from "./common";
@@ -87,6 +87,7 @@ export const progressPage: Page = {
                   <NoticeBox tone="bad" title={said.failed} role="alert">
                     <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
                   </NoticeBox>
+                  <UndoButton job={job} />
                   <LinkButton href={isUndelete ? previewHref(preview) : back} icon="arrow-left">
                     {isUndelete ? "Back to the preview" : "Choose another restore point"}
                   </LinkButton>
@@ -175,16 +176,11 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
     return <Undeleted preview={preview} result={job.result as UndeleteResult} />;
   if (job.kind === "copy back") {
     const result = job.result as CopyResult;
-    const changes = { ...here, from: result.revisionBefore, to: result.revisionAfter };
     return (
       <>
         <CopySummary of={result} />
         <div class="actions">
-          {result.written + result.deleted > 0 && (
-            <LinkButton href={address("/ui/keys/compare", changes)} icon="rotate-ccw">
-              Review or undo the changes
-            </LinkButton>
-          )}
+          {result.written + result.deleted > 0 && <UndoButton job={job} />}
           <LinkButton href={keysHref} icon="git-compare">
             Compare again
           </LinkButton>
@@ -192,13 +188,25 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
       </>
     );
   }
-  // An undo covers the whole store, so it skips the choice of keys.
+  // An undo covers all that the restore wrote, so it skips the choice of keys.
+  const undoHref = isKeyUndo(preview)
+    ? previewHref(preview, "/copy", { newer: "delete" })
+    : previewHref(preview, "/replace");
   return (
     <p data-next-page>
-      <LinkButton href={isUndo ? previewHref(preview, "/replace") : keysHref} kind="primary">
+      <LinkButton href={isUndo || isKeyUndo(preview) ? undoHref : keysHref} kind="primary">
         Continue
       </LinkButton>
     </p>
+  );
+}
+
+function UndoButton({ job }: { readonly job: JobView }): Html {
+  if (job.kind !== "copy back") return <></>;
+  return (
+    <Button form="undo-restore" name="before" value={job.id} icon="rotate-ccw">
+      Review or undo the changes
+    </Button>
   );
 }
 
