@@ -12,6 +12,7 @@ import { migrationScenario } from "./migration-scenario";
 import { noisyNeighbourScenarios } from "./noisy-neighbour/scenarios";
 import { repairScenario } from "./repair-scenario";
 import { basicScenarios } from "./scenarios";
+import { restoreHistoryScenario } from "./restore-history-scenario";
 import { snapshotScenarios } from "./snapshot-scenarios";
 import type { Scenario } from "./scenario";
 import { standbyCostScenario } from "./standby-cost-scenario";
@@ -31,6 +32,7 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   encryption: encryptionScenarios,
   "noisy-neighbour": noisyNeighbourScenarios,
   undelete: undeleteScenarios,
+  "restore-history": [restoreHistoryScenario],
   "watch-resume": watchResumeScenarios,
 };
 export const scenarios = Object.values(profiles).flat();
