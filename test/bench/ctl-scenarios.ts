@@ -1,14 +1,20 @@
 /** What a command costs at the terminal: `keelson ctl` on our side, etcdctl on etcd's, each with its own server. */
 import { GrpcClient } from "../../src/client/grpc-client";
 import { ensureEtcd } from "../tools/etcd";
-import type { Server } from "../tools/server";
-import type { Scenario } from "./scenario";
+import { keelsonCommand, type Server } from "../tools/server";
+import { processCpuMs } from "./load";
+import { lower, outcomeOf, type Scenario } from "./scenario";
+import { settle } from "./watch-resume-scenario";
 
 const keysPerWrite = 125;
 
 /** Runs the command from start to exit. */
 async function timed(server: Server, ...words: readonly string[]) {
   const program = server.kind === "etcd" ? [(await ensureEtcd()).etcdctl] : [server.command[0]!, "ctl"];
+  return timedWith(program, server, words);
+}
+
+async function timedWith(program: readonly string[], server: Server, words: readonly string[]) {
   const startMs = performance.now();
   const child = Bun.spawn([...program, "--endpoints", server.url, ...words], { env: {} });
   let bytes = 0;
@@ -21,6 +27,21 @@ async function timed(server: Server, ...words: readonly string[]) {
     megabytes: maxRSS / 1e6,
     bytes,
   };
+}
+
+/** Writes the first `keys` keys under `k/`, and returns the revision. */
+async function fill(server: Server, keys: number, value: Buffer): Promise<bigint> {
+  const client = new GrpcClient({ endpoints: [server.url] });
+  const put = (number: number) => ({
+    request: { case: "requestPut" as const, value: { key: Buffer.from(`k/${1e7 + number}`), value } },
+  });
+  let revision = 0n;
+  for (let first = 0; first < keys; first += keysPerWrite) {
+    const success = Array.from({ length: Math.min(keysPerWrite, keys - first) }, (_, at) => put(first + at));
+    revision = (await client.call("txn", { success })).header!.revision;
+  }
+  client.close();
+  return revision;
 }
 
 const median = (values: readonly number[]) => ({
@@ -73,15 +94,7 @@ export const ctlListScenario: Scenario = {
     const server = await bench.start();
     const keys = bench.quick ? 100_000 : 1_000_000;
     const value = Buffer.alloc(256, "v");
-    const client = new GrpcClient({ endpoints: [server.url] });
-    const put = (number: number) => ({
-      request: { case: "requestPut" as const, value: { key: Buffer.from(`k/${1e7 + number}`), value } },
-    });
-    for (let first = 0; first < keys; first += keysPerWrite)
-      await client.call("txn", {
-        success: Array.from({ length: keysPerWrite }, (_, at) => put(first + at)),
-      });
-    client.close();
+    await fill(server, keys, value);
     const { ms, megabytes, bytes } = await timed(server, "get", "k/", "--prefix", "--command-timeout=5m");
     return {
       measures: { "ctl-list": { value: ms }, "ctl-list-memory": { value: megabytes } },
@@ -90,3 +103,42 @@ export const ctlListScenario: Scenario = {
     };
   },
 };
+
+/** etcdctl lacks these commands, so `keelson ctl` runs against both servers. */
+function browseScenario(name: string, keyCount: number): Scenario {
+  const among = `among ${keyCount.toLocaleString("en")} keys`;
+  return {
+    name,
+    heavy: true,
+    rows: [
+      lower("diff-few", `CPU time of ctl diff, 10 changes ${among}`, "ms", 1),
+      lower("diff-all", `CPU time of ctl diff, only changes ${among}`, "ms", 1.5),
+      lower("ls-sort", `CPU time of ctl ls --sort size --limit 10 ${among}`, "ms", 1),
+    ],
+    async run(bench) {
+      const server = await bench.start();
+      const keys = bench.quick ? keyCount / 10 : keyCount;
+      const program = server.kind === "etcd" ? keelsonCommand() : [server.command[0]!];
+      async function cpuMsOf(line: string): Promise<number> {
+        await settle(server);
+        const beforeMs = processCpuMs(server.pid);
+        const words = [...line.split(" "), "--command-timeout=5m"];
+        const { cpuMs } = await timedWith([...program, "ctl"], server, words);
+        return cpuMs + processCpuMs(server.pid) - beforeMs;
+      }
+      const diff = `diff k/ --keys-only --rev ${await fill(server, keys, Buffer.alloc(85, "a"))}`;
+      await fill(server, 10, Buffer.alloc(90, "b"));
+      const few = {
+        "diff-few": await cpuMsOf(diff),
+        "ls-sort": await cpuMsOf("ls k/ --sort size --limit 10"),
+      };
+      await fill(server, keys, Buffer.alloc(85, "c"));
+      return outcomeOf({ ...few, "diff-all": await cpuMsOf(diff) });
+    },
+  };
+}
+
+export const ctlBrowseScenarios = [
+  browseScenario("ctl-diff-10k", 10_000),
+  browseScenario("ctl-diff-1m", 1_000_000),
+];

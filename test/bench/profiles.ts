@@ -3,7 +3,7 @@ import { accessScenarios } from "./access-scenarios";
 import { cloudDiskScenarios } from "./cloud-disk/scenarios";
 import { controlPlaneScenarios } from "./control-plane/profile";
 import { soakScenario } from "./control-plane/soak";
-import { ctlListScenario } from "./ctl-scenarios";
+import { ctlBrowseScenarios, ctlListScenario } from "./ctl-scenarios";
 import { encryptionScenarios } from "./large/encryption";
 import { largeObjectScenarios } from "./large/large-objects";
 import { largeStoreScenario } from "./large/large-store";
@@ -26,7 +26,14 @@ export const profiles: Readonly<Record<string, readonly Scenario[]>> = {
   soak: [soakScenario],
   standby: [standbyScenario, standbyCostScenario],
   "small-values": basicScenarios,
-  operations: [...accessScenarios, ctlListScenario, ...snapshotScenarios, migrationScenario, repairScenario],
+  operations: [
+    ...accessScenarios,
+    ctlListScenario,
+    ...ctlBrowseScenarios,
+    ...snapshotScenarios,
+    migrationScenario,
+    repairScenario,
+  ],
   "large-objects": largeObjectScenarios,
   "large-store": [largeStoreScenario, manyLeasesScenario],
   encryption: encryptionScenarios,

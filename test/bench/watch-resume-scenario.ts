@@ -208,7 +208,7 @@ async function resume(server: Server, watchers: readonly Resumed[], streamCount:
 }
 
 /** Waits until the server has finished its background work, such as that of the writes or of closed streams. */
-async function settle({ pid }: Server): Promise<void> {
+export async function settle({ pid }: Server): Promise<void> {
   for (let tries = 0; tries < 20; tries++) {
     const beforeMs = processCpuMs(pid);
     await Bun.sleep(500);

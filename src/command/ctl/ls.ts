@@ -4,15 +4,19 @@ import { bytesOf as sizeOf, countOf, written } from "../../base/text/format";
 import { kubernetesPart } from "../../bulk/store";
 import { pagesOf } from "../../client/pages";
 import { shortValue } from "../../values/short-value";
+import { queryTextOf } from "../backup/common";
 import { bytesOf } from "../framework/byte-text";
 import { isTerminal } from "../framework/output";
 import { withProgress } from "../framework/progress";
-import { keysOfMoment, type Pair } from "./comparison";
+import { keysOfMoment, type Pair, pairOf } from "./comparison";
 import { badArguments } from "./failure";
+import { getIfServed } from "./rest";
 import { type Matcher, matcherOf } from "./search";
 import type { Session } from "./session";
 
 const valueCharactersMax = 40;
+/** The page size of a search. Each further page would scan all keys again. */
+const searchedRowsMax = 1_000;
 
 interface KeyRow extends Omit<Pair, "value"> {
   readonly valueBytes: number;
@@ -25,6 +29,7 @@ interface Listing {
   readonly revision: bigint;
   readonly keysOnly: boolean;
   readonly limit: number;
+  readonly showsValues: boolean;
 }
 
 const ranks: Readonly<Record<string, (row: KeyRow) => number>> = {
@@ -114,9 +119,42 @@ function allUnder(
   });
 }
 
-async function rowsOf(listing: Listing, prefix: Buffer): Promise<Row[]> {
+/** Has the member sort the keys. Undefined without `--sort`, or if the member cannot. */
+async function sortedByMember(
+  { session, revision, limit, showsValues }: Listing,
+  prefix: Buffer,
+): Promise<{ readonly rows: KeyRow[]; readonly more: boolean } | undefined> {
+  const { line, moment } = session;
+  const search = line.given("find");
+  if (line.text("sort") === "" || limit > searchedRowsMax) return undefined;
+  // The search can neither read a compacted moment nor take binary text.
+  if (moment !== undefined || search?.isWellFormed() === false) return undefined;
+  const query = queryTextOf({
+    prefix64: prefix.toString("base64url"),
+    revision: String(revision),
+    limit,
+    sort: line.text("sort") === "revision" ? "mod" : line.text("sort"),
+    order: line.isOn("ascending") ? "asc" : "desc",
+    search,
+    values: line.isOn("values"),
+    caseSensitive: line.isOn("case-sensitive"),
+  });
+  const page = await getIfServed(session, `/keys/search?${query}`);
+  if (page?.keys === undefined) return undefined;
+  // A search omits the keys that the user may not read, whereas this command must fail.
+  await session.call("range", { key: startOf(prefix), rangeEnd: prefixRangeEnd(prefix), countOnly: true });
+  const rows: KeyRow[] = [];
+  for (const json of page.keys) {
+    const pair = pairOf(json);
+    const [read] = showsValues ? (await session.call("range", { key: pair.key, revision })).kvs : [];
+    rows.push({ ...rowOf(read ?? pair), valueBytes: Number(json.valueBytes) });
+  }
+  return { rows, more: page.more };
+}
+
+async function rowsOf(listing: Listing, prefix: Buffer, matches: Matcher | undefined): Promise<Row[]> {
   const { line } = listing.session;
-  const [matches, rank] = [matcherOf(line), ranks[line.text("sort")]];
+  const rank = ranks[line.text("sort")];
   if (rank !== undefined) {
     const sign = line.isOn("ascending") ? 1 : -1;
     return (await allUnder({ ...listing, limit: Infinity }, prefix, matches)).sort(
@@ -149,7 +187,10 @@ export async function ls(session: Session): Promise<void> {
       : (await session.call("range", { key: startOf(prefix), countOnly: true })).header!.revision;
   const limit = Number(line.number("limit")) || Infinity;
   const keysOnly = isPlain && !line.isOn("values") && line.text("sort") !== "size";
-  const found = await rowsOf({ session, revision, keysOnly, limit }, prefix);
+  const showsValues = !isPlain && session.format() !== "json";
+  const [listing, matches] = [{ session, revision, keysOnly, limit, showsValues }, matcherOf(line)];
+  const sorted = await sortedByMember(listing, prefix);
+  const found = sorted?.rows ?? (await rowsOf(listing, prefix, matches));
   const rows = found.slice(0, limit);
   const nameOf = (row: Row): string => session.bytes("prefix" in row ? row.prefix : row.key);
   if (isPlain) return session.show({ simple: () => rows.map(nameOf) });
@@ -162,7 +203,7 @@ export async function ls(session: Session): Promise<void> {
       revision,
       prefixes: rows.filter((row) => "prefix" in row),
       keys: rows.filter((row) => "key" in row).map((row) => ({ ...row, preview: undefined })),
-      more: found.length > limit,
+      more: sorted?.more ?? found.length > limit,
     },
     table: {
       titles: ["name", "keys", "size", "revision", "value"],

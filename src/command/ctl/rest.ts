@@ -56,6 +56,22 @@ export function getJson<Path extends PathOf<"GET">>(
   return requestJson(rest, { method: "GET", path }, source);
 }
 
+/**
+ * For an operation that only saves work. Resolves with undefined if it fails for any reason, as it does with etcd. The
+ * caller then uses etcd's API, which reports a real problem in the usual words.
+ */
+export async function getIfServed<Path extends PathOf<"GET">>(
+  session: RestSession,
+  path: Existing<"GET", Path>,
+): Promise<ResponseOf<"GET", Path> | undefined> {
+  try {
+    return (await requestOperation(await restClientOf(session), "GET", path)).body;
+  } catch (error) {
+    if (error instanceof RestUnreachable) return undefined;
+    throw error;
+  }
+}
+
 export interface JsonRequest<Verb extends Method, Path> {
   readonly method: Verb;
   readonly path: Path;

@@ -11,6 +11,7 @@ import { type ListedKey, listedKey, prefixEndOf } from "../../state/mvcc/listing
 import {
   type Bounds,
   Comparison,
+  type ComparisonOptions,
   type EventOptions,
   Events,
   type KeyFilter,
@@ -90,7 +91,7 @@ export class KeyScanner {
   }
 
   async compare(
-    question: Question & SearchOptions & { readonly before: Revision },
+    question: Question & ComparisonOptions & { readonly before: Revision },
     effortMs: number,
     call: Call,
   ) {
@@ -100,7 +101,9 @@ export class KeyScanner {
       call,
       new Comparison(question.bounds, question.before, question.at, question),
     );
-    return { ...(await this.#run(scan, effortMs, call)), counts: { ...scan.counts }, ...scan.first.page() };
+    const progress = await this.#run(scan, effortMs, call);
+    const { items, next = scan.rest } = scan.first.page();
+    return { ...progress, counts: { ...scan.counts }, items, next };
   }
 
   /** The newest events of keys that the caller may read. */

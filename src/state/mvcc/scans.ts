@@ -151,24 +151,42 @@ export class Search extends Scan {
 
 export type ChangeKind = "created" | "changed" | "deleted";
 
+export interface ComparisonOptions extends SearchOptions {
+  /** Ends the scan after `rowsMax` written keys, whether or not they differ. `counts` then covers only those. */
+  readonly isOnePage?: boolean;
+}
+
 /** Finds the keys whose value or lease differs between two revisions. */
 export class Comparison extends Scan {
   readonly counts: Record<ChangeKind, number> = { created: 0, changed: 0, deleted: 0 };
   readonly first: FirstItems<Position & { readonly kind: ChangeKind }>;
+  /** With `isOnePage`, the first key that was not compared. */
+  rest: Position | undefined;
+  #keysLeft: number;
 
   constructor(
     bounds: Bounds,
     before: Revision,
     readonly after: Revision,
-    { rowsMax, from }: SearchOptions,
+    { rowsMax, from, isOnePage }: ComparisonOptions,
   ) {
     super(bounds, before, before);
     this.first = new FirstItems(rowsMax, from);
+    this.#keysLeft = isOnePage === true ? rowsMax : Infinity;
+  }
+
+  override step(store: MvccStore): void {
+    super.step(store);
+    this.done ||= this.rest !== undefined;
   }
 
   protected visit(store: MvccStore, key: string, entry: KeyEntry): boolean {
     const [old, now] = [entry.sequenceAt(this.since), entry.sequenceAt(this.after)];
     if (old === now) return true;
+    if (this.#keysLeft-- === 0) {
+      this.rest = { rank: 0, key };
+      return false;
+    }
     const kind = old === 0 ? "created" : now === 0 ? "deleted" : "changed";
     if (kind === "changed") {
       const [a, b] = [this.read(store, old), this.read(store, now)];
