@@ -17,7 +17,12 @@ import { file, type Flag, flag, textAs, type ValuesOf } from "./framework/flag";
 function asKeyFlags(flags: Record<KeyFlagName, Flag<string>>): typeof flags {
   const entries = Object.entries(flags).map(([name, one]) => [
     name,
-    { ...one, variable: `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`, group: "Master key" },
+    {
+      ...one,
+      variable: `KEELSON_${name.toUpperCase().replaceAll("-", "_")}`,
+      group: "Master key",
+      isOurs: true,
+    },
   ]);
   return Object.fromEntries(entries) as typeof flags;
 }

@@ -57,8 +57,8 @@ function keelson(line: string, ...more: string[]) {
   return runCommand(member.url, [
     name,
     ...words,
-    "--user=root:secret",
     `--cacert=${authority.caFile}`,
+    ...(more.some((word) => word.startsWith("--user")) ? [] : ["--user=root:secret"]),
     ...more,
   ]);
 }

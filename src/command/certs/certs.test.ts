@@ -217,8 +217,7 @@ slowTest("the command lists the created files, and reports errors in one line", 
     const { exitCode, stdout, stderr } = Bun.spawnSync([
       ...keelsonCommand(),
       "certs",
-      "--dir",
-      folder,
+      ...(argv.some((word) => word.startsWith("--dir")) ? [] : ["--dir", folder]),
       ...argv,
     ]);
     return { code: exitCode, out: stdout.toString(), error: stderr.toString() };

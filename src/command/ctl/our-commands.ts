@@ -12,11 +12,11 @@ const changes = lazy(() => import("./changes"));
 const copies = lazy(() => import("./copy"));
 
 // `../framework/confirm.ts` has the same flags, but loading it would slow down the start of every command.
-export const dryRun = flag(boolean, "show what would change, without changing anything");
-const yes = flag(boolean, "do not prompt for confirmation", { short: "y" });
+export const dryRun = flag(boolean, "show what would change, without changing anything", { isOurs: true });
+const yes = flag(boolean, "do not prompt for confirmation", { short: "y", isOurs: true });
 
 export const searchFlags = {
-  find: flag(text, 'only keys that contain all of these words or "quoted phrases"'),
+  find: flag(text, 'only keys that contain all of these words or "quoted phrases"', { isOurs: true }),
   values: flag(boolean, "with --find, search values as well as keys"),
   "case-sensitive": flag(boolean, "with --find, match case"),
 };
@@ -159,10 +159,10 @@ const detailFlags = {
     boolean,
     "also print the TTL and keys of each lease; implied by --find, --sort, --descending and --limit",
   ),
-  find: flag(text, "only leases whose ID or keys contain these words"),
-  sort: flag(oneOf("expiry", "granted", "ttl", "keys"), "field to sort by"),
+  find: flag(text, "only leases whose ID or keys contain these words", { isOurs: true }),
+  sort: flag(oneOf("expiry", "granted", "ttl", "keys"), "field to sort by", { isOurs: true }),
   descending: flag(boolean, "sort in descending order"),
-  limit: flag(uint64, "maximum number of leases, up to 1000"),
+  limit: flag(uint64, "maximum number of leases, up to 1000", { isOurs: true }),
 };
 
 export const leaseListCommand: Command = {

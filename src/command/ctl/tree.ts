@@ -61,7 +61,9 @@ const aMember = {
   examples: ["% db-3", "% 8e9e05c52164694d"],
 } as const;
 const previewFlags = {
-  "dry-run": flag(boolean, "only show the effect on quorum; exit with 1 if the change would be rejected"),
+  "dry-run": flag(boolean, "only show the effect on quorum; exit with 1 if the change would be rejected", {
+    isOurs: true,
+  }),
 };
 const memberCommands: Commands = {
   list: { summary: "list the members", flags: { consistency }, run: members("list") },
@@ -198,12 +200,18 @@ export const ctlTree: Command = {
     "token-file": flag(
       secret("file", file),
       "file with an identity provider's token, or with the admin token for features that use the REST API",
+      { isOurs: true },
     ),
     "cluster-secret-file": flag(
       secret("file", file),
       "secret of a cluster that runs with --secure; logs in as root; also KEELSON_SECRET_FILE",
+      { isOurs: true },
     ),
-    "certs-dir": flag(directory, "directory with the CA, client certificate and key; also KEELSON_CERTS_DIR"),
+    "certs-dir": flag(
+      directory,
+      "directory with the CA, client certificate and key; also KEELSON_CERTS_DIR",
+      { isOurs: true },
+    ),
     cacert: flag(file, "CA certificate used to verify the server"),
     cert: flag(file, "client certificate"),
     key: flag(secret("file", file), "private key of the client certificate"),
@@ -242,7 +250,9 @@ export const ctlTree: Command = {
       flags: {
         interactive: flag(boolean, "prompt for each list", { short: "i" }),
         confirm,
-        "dry-run": flag(boolean, "only evaluate the comparisons, and show which requests would run"),
+        "dry-run": flag(boolean, "only evaluate the comparisons, and show which requests would run", {
+          isOurs: true,
+        }),
       },
       run: lazy(() => import("./txn"))("txn"),
     },
@@ -259,7 +269,7 @@ export const ctlTree: Command = {
         rev: flag(startPoint, "revision, time or moment to start watching from"),
         "prev-kv": previous,
         decode,
-        only: flag(oneOf("put", "delete"), "print only events of this type"),
+        only: flag(oneOf("put", "delete"), "print only events of this type", { isOurs: true }),
         ...searchFlags,
         list: flag(boolean, "list the clients that are watching the key, and exit", {
           conflicts: ["prefix", "rev", "find", "interactive"],

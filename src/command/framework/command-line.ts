@@ -106,10 +106,10 @@ export class CommandLine {
   dashesAt: number | undefined;
   /** Set if the command line ends with a flag that lacks its value. */
   unfinished: { readonly flag: Flag; readonly problem: string } | undefined;
-  #unknownFlag: BadUsage | undefined;
+  #rejectedFlag: BadUsage | undefined;
   readonly #texts = new Map<string, readonly string[]>();
 
-  /** Throws {@link BadUsage} for an unknown flag or an invalid value. */
+  /** Throws {@link BadUsage} for an unknown flag, an invalid value, or two values for one flag. */
   constructor(
     root: Command,
     readonly words: readonly string[],
@@ -126,7 +126,7 @@ export class CommandLine {
       else if (word.startsWith("--")) this.#readLong(word, rest);
       else this.#readShort(word.slice(1), rest);
     }
-    if (this.#unknownFlag !== undefined && !this.isOn("help")) throw this.#unknownFlag;
+    if (this.#rejectedFlag !== undefined && !this.isOn("help")) throw this.#rejectedFlag;
   }
 
   get hasUnknownCommand(): boolean {
@@ -221,9 +221,9 @@ export class CommandLine {
       this.#rejectFlag(
         `unknown shorthand flag: ${shownAs}; put -- before an argument that starts with a dash`,
       );
-    else if (joined.startsWith("=")) this.set(name, joined.slice(1));
+    else if (joined.startsWith("=")) this.#take(name, joined.slice(1));
     else if (joined !== "" && this.#standsAlone(name)) {
-      this.set(name, "true");
+      this.#take(name, "true");
       this.#readShort(joined, rest);
     } else this.#readValue(name, joined || undefined, rest, shownAs);
   }
@@ -238,14 +238,27 @@ export class CommandLine {
   /** Unless the value is joined to the flag, it is the next word, even if that begins with a dash. */
   #readValue(name: string, joined: string | undefined, rest: string[], shownAs: string): void {
     const text = joined ?? (this.#standsAlone(name) ? "true" : rest.shift());
-    if (text !== undefined) this.set(name, text);
+    if (text !== undefined) this.#take(name, text);
     else this.unfinished = { flag: this.flags.get(name)!, problem: `flag needs an argument: ${shownAs}` };
   }
 
-  /** Except in etcdctl, a later `--help` takes precedence over an unknown flag. */
+  /** Except in etcdctl, a later `--help` takes precedence over a rejected flag. */
   #rejectFlag(problem: string): void {
-    this.#unknownFlag ??= new BadUsage(problem);
-    if (this.syntax === "etcdctl") throw this.#unknownFlag;
+    this.#rejectedFlag ??= new BadUsage(problem);
+    if (this.syntax === "etcdctl") throw this.#rejectedFlag;
+  }
+
+  /** Sets a flag from the command line. Scripts for etcd's tools rely on overriding a flag by repeating it. */
+  #take(name: string, given: string): void {
+    const { type, repeats, isOurs } = this.flags.get(name)!;
+    const earlier = this.given(name);
+    this.set(name, given);
+    const isOfOurCommand = this.command.isOurs === true && this.command.flags?.[name] !== undefined;
+    if (earlier === undefined || repeats || (this.syntax === "etcdctl" && !isOurs && !isOfOurCommand)) return;
+    if (!Bun.deepEquals(type.parse(earlier), type.parse(this.text(name))))
+      this.#rejectFlag(
+        `--${name} is specified more than once, with different values; specify it once${type.placeholder === "list" ? ", with a comma-separated list" : ""}`,
+      );
   }
 
   /** Validates and sets a flag. `variable` names the source of the value, if that is not the command line. */

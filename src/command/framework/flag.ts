@@ -14,8 +14,10 @@ interface FlagOptions {
   /** The environment variable that is read if the flag is not given. */
   readonly variable?: string;
   readonly isRequired?: true;
-  /** Collects all values of a repeated flag. Otherwise the last one is used. */
+  /** Collects all values of a repeated flag. Otherwise different values are an error. */
   readonly repeats?: true;
+  /** Marks a flag that etcdctl's or etcdutl's command lacks. For their own flags, the last value is used, as there. */
+  readonly isOurs?: true;
   /** The flags that cannot be given together with this one. */
   readonly conflicts?: readonly string[];
   /** Not needed for files, directories and `oneOf()`. */
