@@ -182,6 +182,14 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
     json({ destination: "/backups" }),
     json({ obstacle: { reason: "a", isConfigured: true } }),
   ],
+  "unfinished-undelete": [
+    json({
+      target: { kind: "namespace", name: "shop", apiPrefix: "/registry" },
+      destination: "/b",
+      series: "ab",
+    }),
+    json({ revisions: [7] }),
+  ],
   watchers: [json({ key: "a" }), json({ watches: 1, clients: [{ user: "", address: "", watches: 1 }] })],
   "write-for-me": [
     raw("0806121509bcf3f76a1ccd8a2d10bcd281a1c3a5bbcf241803308ea696ffbc3160018201070a056b65792d30"),

@@ -87,6 +87,11 @@ function sections(): Record<string, readonly Row[]> {
       ["Restores of keys that a member can undo", limit("service/restore/key-restores.ts", "rememberedMax")],
       ["Open restore previews per member", limit("service/restore/previews.ts", "previewsMax")],
       ["Idle time of a restore preview", limit("service/restore/previews.ts", "unusedMsMax")],
+      [
+        "Idle time of the preview of an interrupted run",
+        limit("service/restore/previews.ts", "unfinishedMsMax"),
+      ],
+      ["Keys per undelete", limit("service/undelete/selection.ts", "selectedKeysMax")],
       ["Searchable audit entries of each kind per member", limit("service/audit/audit-log.ts", "keptMax")],
       ["Characters in a cluster name", limit("base/domain/cluster-label.ts", "labelNameLengthMax")],
     ],

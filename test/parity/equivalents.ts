@@ -295,7 +295,8 @@ export const commandsOfOperations: Readonly<Record<string, readonly string[] | E
   restoreSnapshot: ["restore --file snapshot.db --with-users"],
   listRestores: ["restore --list"],
   confirmRestore: ["restore --confirm 0123456789abcdef"],
-  listPreviews: exempt("`keelson restore` keeps no preview open between runs"),
+  listPreviews: ["restore --to-revision 7 --prefix app/"],
+  keepPreview: ["restore --latest --prefix app/", "undelete --prefix app/ --yes"],
   deletePreview: ["restore --latest --dry-run"],
   listDeletions: ["undelete --limit 50"],
   openDeletion: [

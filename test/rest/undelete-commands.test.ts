@@ -131,13 +131,11 @@ test("a run that fails says how to finish it", async () => {
     using _ = spyOn(WriteBack.prototype, "write").mockImplementation(() =>
       Promise.reject(refuse("canceled")),
     );
-    expect(await keelson("undelete app/a --yes")).toMatchObject({
-      code: 1,
-      error: expect.stringMatching(/run the same command again to finish it\n$/),
-    });
-    expect((await keelson(`undelete app/a --yes --to-time ${time}`)).error).toContain(
-      "with --to-revision 2 instead of --to-time",
-    );
+    for (const point of ["", ` --to-time ${time}`])
+      expect(await keelson(`undelete app/a --yes${point}`)).toMatchObject({
+        code: 1,
+        error: expect.stringContaining("run:\n  keelson undelete app/a --to-revision 2 --yes --endpoints "),
+      });
   }
   await ok("undelete app/a --yes --to-revision 2");
   expect(await values()).toEqual({ "app/a": "old" });

@@ -1,12 +1,15 @@
 /** A preview that `keelson restore` or `keelson undelete` has opened on a member, and the jobs that use it. */
 import { constants } from "node:os";
+import { messageOf } from "../../base/errors";
 import { type RestClient, RestUnreachable } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { destinationTimeoutMs } from "../backup/common";
+import { Failure } from "../framework/failure";
+import { complain } from "../framework/output";
 import { progressOf, type ReportFlags } from "../framework/report";
 import type { Remote } from "../inspect/remote";
-import { followJob, type JobOptions, type JobResultOf, runJob } from "../rest-job";
-import { getBody, type RequestOptions, sendRequest } from "../rest-request";
+import { awaitJob, followJob, type JobOptions, type JobResultOf, runJob } from "../rest-job";
+import { getBody, NotServed, type RequestOptions, sendRequest } from "../rest-request";
 import { requestOperation, type WithQuery } from "../rest-operations";
 
 /** The exit code if some keys were not written. */
@@ -17,9 +20,61 @@ export interface Opening {
   readonly preview: PreviewJson;
 }
 
+export interface Run {
+  /** See {@link runNameOf}. */
+  readonly name: string;
+  /** The command that finishes the run, quoted for a shell. */
+  readonly command: string;
+}
+
 type OpeningPath = WithQuery<"/previews" | "/backups/previews" | "/deletion-previews">;
 type JobAction = "copy" | "restore" | "undelete";
 type PreviewPath = `/previews/${string}`;
+
+/** Longer than the interval at which a command polls its job. */
+const closingMs = 500;
+
+/** The name under which a run keeps its preview. `selection` is what selects the keys, apart from the revision. */
+export const runNameOf = (...selection: readonly unknown[]): string =>
+  Bun.SHA256.hash(JSON.stringify(selection), "hex");
+
+/**
+ * Finds the preview that an interrupted run has kept on any of the endpoints. The job of a killed command continues, so
+ * this waits for it.
+ */
+export async function findKept(
+  remote: Remote,
+  name: string,
+  flags: ReportFlags & { readonly toRevision: number | undefined },
+): Promise<Opening | undefined> {
+  const isWanted = ({ unfinished, holds }: PreviewJson): boolean =>
+    unfinished?.name === name && (flags.toRevision ?? Number(holds!.revision)) === Number(holds!.revision);
+  for (const client of remote.options.endpoints.map((endpoint) => remote.clientOf(endpoint))) {
+    const response = await ifReachable(requestOperation(client, "GET", "/previews"));
+    // Each wrong password counts towards the login throttle. The next request reports the error.
+    if (response?.status === 401) return undefined;
+    const preview = response?.body?.previews?.find(isWanted);
+    if (preview === undefined) continue;
+    const { job } = preview.unfinished!;
+    const state = job && (await ifReachable(requestOperation(client, "GET", `/jobs/${job}`)))?.body?.state;
+    if (state !== "running") return { client, preview };
+    complain("Waiting for an earlier run, which is still writing these keys.");
+    await awaitJob(client, job!, { ...progressOf(flags), unit: undefined });
+    // If that run's command is alive, it now closes its preview.
+    await Bun.sleep(closingMs);
+    return findKept(remote, name, flags);
+  }
+  return undefined;
+}
+
+async function ifReachable<Response>(request: Promise<Response>): Promise<Response | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof RestUnreachable) return undefined;
+    throw error;
+  }
+}
 
 /** Sends a request that starts to open a preview. */
 export async function startOpening(
@@ -39,6 +94,11 @@ export class OpenPreview implements AsyncDisposable {
   /** The member that has the preview. */
   readonly client: RestClient;
   readonly path: PreviewPath;
+  /** Whether an interrupted run has kept the preview. */
+  readonly isResumed: boolean;
+  /** While a run is unfinished, the preview stays open, because it may have the only copy of the keys. */
+  #isUnfinished: boolean;
+  #run: Run | undefined;
 
   constructor(
     readonly remote: Remote,
@@ -47,14 +107,46 @@ export class OpenPreview implements AsyncDisposable {
   ) {
     this.client = opening.client;
     this.path = `/previews/${opening.preview.id}`;
+    this.isResumed = this.#isUnfinished = opening.preview.unfinished !== undefined;
   }
 
   /** Waits for the job that fills the preview. `what` names that job in messages. */
   async ready(what: string): Promise<PreviewJson> {
     const { client, opening, remote, path } = this;
     const options = this.#withProgress({ what, ifIncomplete: "nothing was changed" });
-    await followJob(client, opening.preview.job, options);
+    if (!this.isResumed) await followJob(client, opening.preview.job, options);
     return getBody(remote, path, { client });
+  }
+
+  /**
+   * Runs `work`, which plans and writes keys. If that is interrupted after {@link keep}, or because the cluster is
+   * unavailable, the preview stays open, and the error ends with the command that finishes the run.
+   */
+  async resumable<Result>(run: Run, work: () => Promise<Result>): Promise<Result> {
+    this.#run = run;
+    const advice = `To finish it, run:\n  ${run.command}`;
+    // Ctrl+C can exit the process without an error.
+    const onExit = (): void => void (this.#isUnfinished && complain(advice));
+    process.once("exit", onExit);
+    try {
+      const result = await work();
+      this.#isUnfinished = false;
+      return result;
+    } catch (error) {
+      if (error instanceof NotServed && !this.#isUnfinished) await this.keep();
+      if (!this.#isUnfinished) throw error;
+      const exitCode = error instanceof Failure ? error.exitCode : 1;
+      throw new Failure(exitCode, `${messageOf(error).replace(/\.$/, "")}. ${advice}`, { cause: error });
+    } finally {
+      process.off("exit", onExit);
+    }
+  }
+
+  /** Call this before the first write. If the member is unreachable, that write reports it. */
+  async keep(): Promise<void> {
+    this.#isUnfinished = true;
+    // A member of release 0.8.0 responds with 404. It keeps the preview too, but the next run cannot find it.
+    await ifReachable(requestOperation(this.client, "POST", `${this.path}/keep`, { name: this.#run!.name }));
   }
 
   /** Starts the job of an operation on the preview, and resolves with its result. */
@@ -70,7 +162,7 @@ export class OpenPreview implements AsyncDisposable {
     return result as Promise<JobResultOf<`${PreviewPath}/${Action}`>>;
   }
 
-  /** For work that changes nothing: Ctrl+C closes the preview, and exits. */
+  /** For work that changes nothing: Ctrl+C closes the preview unless a run is unfinished, and exits. */
   async closingOnSignal<Result>(work: Promise<Result>): Promise<Result> {
     const interrupted = () =>
       void this[Symbol.asyncDispose]().finally(() => process.exit(128 + constants.signals.SIGINT));
@@ -84,11 +176,7 @@ export class OpenPreview implements AsyncDisposable {
 
   /** Frees the preview's disk space. If the member does not respond, the preview expires automatically. */
   async [Symbol.asyncDispose](): Promise<void> {
-    try {
-      await requestOperation(this.client, "DELETE", this.path);
-    } catch (error) {
-      if (!(error instanceof RestUnreachable)) throw error;
-    }
+    if (!this.#isUnfinished) await ifReachable(requestOperation(this.client, "DELETE", this.path));
   }
 
   #withProgress(options: JobOptions): JobOptions {

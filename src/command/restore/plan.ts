@@ -1,8 +1,6 @@
 /** Compares an opened preview with the store, and describes what a restore would change. */
 import { countOf, plural } from "../../base/text/format";
-import { argumentOf } from "../../base/text/shell-words";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
-import type { CopyResult } from "../../service/restore/copy-back";
 import { keptLocksText, lostSafeguardsText, undoScopeText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
 import { Failure } from "../framework/failure";
@@ -95,25 +93,15 @@ export function changesOf({ counts, deletesAdded }: Plan): number {
   return counts.changed + counts.deleted + (deletesAdded ? counts.added : 0);
 }
 
-/** The command that undoes the restore of keys that ran as `job`. Undefined for a member of 0.8.0, which has no such undo. */
-export function undoCommandOf({ forecast }: Plan, job: string): string | undefined {
-  // That release does not report locks either.
-  return forecast?.locks === undefined ? undefined : `keelson restore --undo ${safe(job)}`;
-}
+/** How to undo the restore of keys that ran as `job`. A member of 0.8.0 has no such undo, and reports no locks either. */
+export const undoCommandOf = ({ forecast }: Plan, job: string): string | undefined =>
+  forecast?.locks === undefined ? undefined : `keelson restore --undo ${safe(job)}`;
 
-export function undoLines(plan: Plan, job: string, { revisionBefore, revisionAfter }: CopyResult): string[] {
+export function undoLines(plan: Plan, job: string): string[] {
   const command = undoCommandOf(plan, job);
-  if (command !== undefined)
-    return ["To undo this, without reverting the writes of other clients:", `  ${command}`];
-  const { scope } = plan;
-  const name = argumentOf(scope.name) ?? safe(scope.name);
-  const flags = `--rev ${safe(revisionBefore)}..${safe(revisionAfter)}${scope.kind === "prefix" ? " --prefix" : ""}`;
-  // After "--", the user could not append the flags for logging in, so it appears only if the key looks like a flag.
-  const argument = scope.name.toString().startsWith("-") ? `-- ${name}` : name;
-  return [
-    "To undo this, and what other clients wrote during the restore:",
-    `  keelson ctl restore ${flags} ${argument}`,
-  ];
+  return command === undefined
+    ? [`The previous revision is ${safe(plan.revision)}.`]
+    : ["To undo this, without reverting the writes of other clients:", `  ${command}`];
 }
 
 export function planLines(plan: Plan): string[] {

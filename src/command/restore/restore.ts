@@ -8,7 +8,7 @@ import { isKeyRestoreId } from "../../service/restore/restore-id";
 import { withoutLeaseWarning } from "../../service/write-back/revert";
 import { skippedLocksText } from "../../service/restore/wording";
 import { type ObjectsResult, objectWarnings } from "../../service/write-back/tally";
-import { base64Of, bytesOf } from "../framework/byte-text";
+import { base64Of } from "../framework/byte-text";
 import { type CallWith, command } from "../framework/command-line";
 import { confirm, confirmFlags } from "../framework/confirm";
 import { Failure } from "../framework/failure";
@@ -17,9 +17,9 @@ import { complain, printBytes, printLines } from "../framework/output";
 import { reportFlags } from "../framework/report";
 import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { sendRequest } from "../rest-request";
-import { bytesIn } from "../json-bytes";
+import { NotServed, sendRequest } from "../rest-request";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
+import { findInterrupted, runOf } from "./interrupted";
 import { OpenPreview, skippedExitCode } from "./open-preview";
 import {
   changesOf,
@@ -32,7 +32,7 @@ import {
   undoLines,
   withForecast,
 } from "./plan";
-import { type Scope, scopeText } from "./scope";
+import { restoresKeys, scopeOf, scopeText } from "./scope";
 import { openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
 import { downloadFromOperation } from "../rest-operations";
 
@@ -74,7 +74,7 @@ export const restoreCommand = command({
     "unless you pass --keep-added. A point in time is read from the retained " +
     "history if possible, in which case no backup is required; otherwise it is read from the archived " +
     "log. When you restore from retained history, or restore a prefix or key, only the keys that " +
-    "differ are written. All other restores replace the whole store atomically, and can be undone " +
+    "differ are written; if that is interrupted, the command that finishes it is printed. All other restores replace the whole store atomically, and can be undone " +
     "until you discard the previous state. To undo a deletion, use keelson undelete. To restore a lost cluster, start its members with --restore-from. Exit code: 0 " +
     "success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: [
@@ -103,7 +103,9 @@ export const restoreCommand = command({
       flags.undo === undefined || isKeyRestoreId(flags.undo)
         ? undefined
         : await findRestore(remote, flags.undo);
-    const opening = await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say);
+    const opening =
+      (await findInterrupted(remote, flags)) ??
+      (await openSource(remote, flags, flags.prefix ?? flags.onlyKey, say));
     await using open = new OpenPreview(remote, opening, flags);
     return await new Session(open, call).run(flags.withUsers ?? undone?.withUsers ?? false);
   },
@@ -120,6 +122,13 @@ class Session {
     const preview = await this.open.ready("reading the source");
     for (const warning of preview.warnings ?? []) say(safe(`warning: ${warning}`));
     if (flags.printValue === true) return this.#printValue(flags.onlyKey!);
+    const work = () => this.#restore(preview, withUsers);
+    if (flags.dryRun === true || !restoresKeys(flags, preview)) return work();
+    return this.open.resumable(runOf(this.call, preview), work);
+  }
+
+  async #restore(preview: PreviewJson, withUsers: boolean): Promise<number | void> {
+    const { flags } = this.call;
     const plan = await this.open.closingOnSignal(this.#plan(preview, withUsers));
     const isText = flags.writeOut !== "json";
     if (isText) printLines(planLines(plan));
@@ -142,15 +151,12 @@ class Session {
   }
 
   async #plan(preview: PreviewJson, withUsers: boolean): Promise<Plan> {
-    const { prefix, onlyKey, keysOnly, keepAdded = false, limit, undo } = this.call.flags;
-    const isHistory = preview.origin === "history";
-    if (isHistory && withUsers)
+    const { flags } = this.call;
+    const { keepAdded = false, limit, undo } = flags;
+    if (preview.origin === "history" && withUsers)
       throw new Failure(1, "retained history does not include users; pass --from to use a backup instead");
-    const scope: Scope =
-      onlyKey === undefined
-        ? { kind: "prefix", name: prefix ? bytesOf(prefix) : bytesIn(preview, "prefix") }
-        : { kind: "key", name: bytesOf(onlyKey) };
-    const isPartial = isHistory || scope.name.length > 0 || keysOnly === true || keepAdded;
+    const scope = scopeOf(flags, preview);
+    const isPartial = restoresKeys(flags, preview);
     await this.#catchUp();
     const comparison = await compare(this.open.remote, this.open.opening, scope, limit);
     const mode = isPartial ? "keys" : "replace";
@@ -174,7 +180,10 @@ class Session {
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       const problem = `the member's data may be stale: ${error.message}`;
-      if (this.call.flags.dryRun !== true) throw new Failure(1, `nothing was changed, because ${problem}`);
+      if (this.call.flags.dryRun !== true) {
+        const Kind = error instanceof NotServed ? NotServed : Failure;
+        throw new Kind(1, `nothing was changed, because ${problem}`);
+      }
       this.call.say(`warning: ${problem}`);
     }
   }
@@ -190,6 +199,7 @@ class Session {
 
   async #copy(plan: Plan): Promise<number> {
     const { scope, revision } = plan;
+    await this.open.keep();
     let job = "";
     const copied = await this.open.run("copy", copyRequestOf(plan), {
       what: "the restore",
@@ -198,7 +208,6 @@ class Session {
         const undo = undoCommandOf(plan, job);
         return `some keys may have been restored; ${undo === undefined ? `the previous revision is ${revision}` : `to undo that, run ${undo}`}`;
       },
-      checkWith: "--dry-run",
     });
     const { written, deleted, expired, conflicts, firstConflicts, dependents = 0, locks = 0 } = copied;
     const skipped = expired + conflicts + dependents + locks;
@@ -207,7 +216,7 @@ class Session {
     const result = { ...copied, ...(undoCommandOf(plan, job) !== undefined && { restore: job }) };
     this.#report(plan, result, [
       `${skipped === 0 ? done : "Partially restored"}: ${plural(written, "key")} written, ${plural(deleted, "key")} deleted${skipped === 0 ? "" : `, ${plural(skipped, "key")} skipped`}.`,
-      ...(written + deleted > 0 ? undoLines(plan, job, copied) : []),
+      ...(written + deleted > 0 ? undoLines(plan, job) : []),
     ]);
     const { say } = this.call;
     if (copied.withoutLease === true) say(`warning: ${withoutLeaseWarning}`);

@@ -1,11 +1,33 @@
 /** The keys that a restore covers, and what its preview says about newer keys. */
+import type { PreviewJson } from "../../rest/operations/restore";
 import { newerKeysText } from "../../service/restore/wording";
+import { bytesOf } from "../framework/byte-text";
 import { safe } from "../inspect/screen";
+import { bytesIn } from "../json-bytes";
 
 export interface Scope {
   readonly kind: "key" | "prefix";
   /** Empty for all keys. */
   readonly name: Buffer;
+}
+
+export interface ScopeFlags {
+  readonly prefix: string | undefined;
+  readonly onlyKey: string | undefined;
+  readonly keysOnly: boolean | undefined;
+  readonly keepAdded: boolean | undefined;
+}
+
+/** Without a flag, the scope is that of the preview, which a moment may have limited. */
+export function scopeOf({ prefix, onlyKey }: ScopeFlags, preview: Partial<PreviewJson>): Scope {
+  if (onlyKey !== undefined) return { kind: "key", name: bytesOf(onlyKey) };
+  return { kind: "prefix", name: prefix ? bytesOf(prefix) : bytesIn(preview, "prefix") };
+}
+
+/** Whether a restore writes keys, instead of replacing the whole store. */
+export function restoresKeys(flags: ScopeFlags, { origin }: Partial<PreviewJson>): boolean {
+  const { prefix, onlyKey, keysOnly, keepAdded } = flags;
+  return origin === "history" || (prefix ?? onlyKey) !== undefined || keysOnly === true || keepAdded === true;
 }
 
 export function scopeText({ kind, name }: Scope): string {

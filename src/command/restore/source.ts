@@ -67,7 +67,7 @@ export const sourceFlags = {
   }),
 };
 
-type SourceFlags = ValuesOf<typeof sourceFlags> & ReportFlags;
+export type SourceFlags = ValuesOf<typeof sourceFlags> & ReportFlags;
 
 export const pointOf = ({ to, toTime, toRevision }: SourceFlags): string | undefined =>
   to ?? toTime ?? toRevision?.toString();

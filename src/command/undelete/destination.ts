@@ -19,8 +19,8 @@ export interface Destination {
   readonly warnings: readonly string[];
   /** Predicts what {@link write} does now. `keysMax` limits the list of keys to create. */
   plan(open: OpenPreview, preview: PreviewJson, keysMax: number): Promise<Plan>;
-  /** Plans again, and creates the missing keys. `advice` tells the user how to finish an incomplete run. */
-  write(open: OpenPreview, advice: string): Promise<UndeleteResult>;
+  /** Plans again, and creates the missing keys. */
+  write(open: OpenPreview): Promise<UndeleteResult>;
 }
 
 /** The cluster that has the preview. Its member plans and writes. */
@@ -37,12 +37,6 @@ export const ownCluster: Destination = {
     });
     return body as UndeletePlanJson;
   },
-  write(open, advice) {
-    const options = {
-      what: "the undelete",
-      ifIncomplete: `some keys may have been created; ${advice}`,
-      checkWith: `--dry-run, or ${advice}`,
-    };
-    return open.run("undelete", {}, options);
-  },
+  write: (open) =>
+    open.run("undelete", {}, { what: "the undelete", ifIncomplete: "some keys may have been created" }),
 };

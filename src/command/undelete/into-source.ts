@@ -55,7 +55,7 @@ export class IntoSource implements Destination {
     return { deletion: keys.deletion, ...planReportOf(await this.#plan(keys), survivors, keysMax) };
   }
 
-  async write(open: OpenPreview, advice: string): Promise<UndeleteResult> {
+  async write(open: OpenPreview): Promise<UndeleteResult> {
     const { plan, versions } = await open.closingOnSignal(this.#prepare(this.#keys!));
     let exitCode: number | undefined;
     const interrupt = (signal: NodeJS.Signals): void => void (exitCode = 128 + constants.signals[signal]);
@@ -75,7 +75,7 @@ export class IntoSource implements Destination {
     } catch (error) {
       const failure = this.source.failureOf(error);
       const created = `at least ${countOf(run.tally.written)} of ${plural(plan.created.length, "key")} created`;
-      throw new Failure(failure.exitCode, `${failure.message}; ${created}; ${advice}`);
+      throw new Failure(failure.exitCode, `${failure.message}; ${created}`);
     } finally {
       for (const signal of signals) process.off(signal, interrupt);
     }

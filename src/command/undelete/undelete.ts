@@ -5,6 +5,7 @@ import { BadUsage } from "../../config/bad-usage";
 import type { PreviewJson } from "../../rest/operations/restore";
 import type { DeletionJson } from "../../rest/operations/undelete";
 import type { UndeleteResult } from "../../service/undelete/report";
+import { resumedWarning } from "../../service/undelete/target";
 import { identityHeaders } from "../backup/identity-header";
 import { base64Of } from "../framework/byte-text";
 import { command } from "../framework/command-line";
@@ -13,7 +14,8 @@ import { Failure } from "../framework/failure";
 import { complain, printLines } from "../framework/output";
 import { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { OpenPreview, skippedExitCode, startOpening } from "../restore/open-preview";
+import { finishCommandOf } from "../restore/finish-command";
+import { findKept, OpenPreview, runNameOf, skippedExitCode, startOpening } from "../restore/open-preview";
 import { type Destination, ownCluster, type Plan } from "./destination";
 import { firstRelease, type UndeleteCall, undeleteFlags } from "./flags";
 import { intoConnection, intoCredentialNames } from "./into-flags";
@@ -30,8 +32,9 @@ export const undeleteCommand = command({
   details:
     "Without a key, --namespace or --prefix, lists the deletions in the retained history. Otherwise finds the " +
     "latest deletion of that target, in the retained history and then in the backups, shows a preview, and " +
-    "prompts before it writes. It only creates keys that are missing, and never overwrites or deletes one, so " +
-    "you can finish an interrupted run by running the same command again. A Kubernetes object comes with its " +
+    "prompts before it writes. It only creates keys that are missing, and never overwrites or deletes one. An " +
+    "interrupted run keeps its preview, and prints the command that finishes it. Until then, an undelete of the " +
+    "same target without a point in time continues that run. A Kubernetes object comes with its " +
     "dependents, and keeps its UID. Exit code: 0 success, 1 failure, 2 invalid usage, 3 some keys were skipped.",
   examples: [
     "%",
@@ -55,6 +58,8 @@ export const undeleteCommand = command({
         ? undefined
         : new SourceStore(await intoConnection(flags, say), flags.commandTimeout ?? sourceTimeoutMs);
     const destination = source === undefined ? ownCluster : await IntoSource.checked(remote, source, flags);
+    const name = runNameOf("undelete", target, flags.from, flags.series);
+    const kept = flags.toTime === undefined ? await findKept(remote, name, flags) : undefined;
     const opening = await startOpening(remote, {
       path: "/deletion-previews",
       body: {
@@ -66,10 +71,14 @@ export const undeleteCommand = command({
       },
       headers: identityHeaders(flags, remote, say),
       since: firstRelease,
-      client: destination.member,
+      client: kept?.client ?? destination.member,
     }).catch(withFlagAdvice);
     await using open = new OpenPreview(remote, opening, flags);
-    return await undelete(open, destination, call);
+    const preview = await previewOf(open, destination, call);
+    const work = () => undelete(open, preview, destination, call);
+    if (flags.dryRun === true) return await work();
+    const finish = finishCommandOf("undelete", line, ["--to-revision", preview.holds!.revision]);
+    return await open.resumable({ name, command: finish }, work);
   },
 });
 
@@ -101,16 +110,31 @@ function withFlagAdvice(error: unknown): never {
   throw new Failure(exitCode, `${message.replace(/\.$/, "")}; pass ${advice.value} with ${advice.flag}`);
 }
 
-async function undelete(open: OpenPreview, destination: Destination, call: UndeleteCall): Promise<number> {
-  const { flags, say } = call;
-  const isText = flags.writeOut !== "json";
-  const warn = (warning: string): void => say(safe(`warning: ${warning}`));
+const warn = ({ say }: UndeleteCall, warnings: readonly string[] = []): void =>
+  warnings.forEach((warning) => say(safe(`warning: ${warning}`)));
+
+async function previewOf(
+  open: OpenPreview,
+  destination: Destination,
+  call: UndeleteCall,
+): Promise<PreviewJson> {
   const found = await open.ready("the search").catch((error: unknown) => {
     // These may explain why nothing was found.
-    destination.warnings.forEach(warn);
+    warn(call, destination.warnings);
     return withFlagAdvice(error);
   });
-  const preview = { ...found, warnings: [...destination.warnings, ...(found.warnings ?? [])] };
+  const resumed = open.isResumed && call.flags.toRevision === undefined ? [resumedWarning] : [];
+  return { ...found, warnings: [...destination.warnings, ...(found.warnings ?? []), ...resumed] };
+}
+
+async function undelete(
+  open: OpenPreview,
+  preview: PreviewJson,
+  destination: Destination,
+  call: UndeleteCall,
+): Promise<number> {
+  const { flags } = call;
+  const isText = flags.writeOut !== "json";
   const plan = await open.closingOnSignal(destination.plan(open, preview, flags.limit));
   const { deletion, counts, rejection } = plan;
   const lines = previewLines(preview, plan, destination.url);
@@ -119,7 +143,7 @@ async function undelete(open: OpenPreview, destination: Destination, call: Undel
   const prompts = flags.yes !== true && flags.dryRun !== true && rejection === undefined && counts.create > 0;
   if (isText) printLines(lines);
   else if (prompts) complain(lines.join("\n"));
-  else preview.warnings.forEach(warn);
+  else warn(call, preview.warnings);
 
   if (rejection !== undefined) {
     if (!isText && flags.dryRun === true) report(undefined, "");
@@ -139,18 +163,13 @@ async function undelete(open: OpenPreview, destination: Destination, call: Undel
   }
   const from = deletion.exact ? "" : " from an earlier backup";
   await open.closingOnSignal(confirm(flags, `Create ${plural(counts.create, "key")}${from}?`));
-  const result = await destination.write(open, repeatAdvice(call, deletion));
+  await open.keep();
+  const result = await destination.write(open);
   report(result, resultText(deletion, result));
   if (isText) printLines(surpriseLines(plan, result));
   const { skipped, conflicts, unpaused = [] } = result;
   unpaused.forEach(warn);
   return skipped + conflicts + unpaused.length > 0 ? skippedExitCode : 0;
-}
-
-/** A time such as "5 min ago" would select other keys in the next run. */
-function repeatAdvice({ flags }: UndeleteCall, { revision }: DeletionJson): string {
-  const change = flags.toTime === undefined ? "" : `, with --to-revision ${revision} instead of --to-time`;
-  return `run the same command again to finish it${change}`;
 }
 
 function resultText(deletion: DeletionJson, { created, skipped, conflicts }: UndeleteResult): string {

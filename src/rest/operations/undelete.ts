@@ -184,7 +184,8 @@ export const undeleteOperations = [
     description:
       "Finds the latest deletion of a namespace, key or prefix in the retained history, and otherwise in the " +
       "backups. Opens its keys as a preview, whose job fails if there is no such deletion. The store is not " +
-      "modified; continue with POST /previews/{id}/undelete.",
+      "modified; continue with POST /previews/{id}/undelete. If an undelete of the same target is unfinished, returns " +
+      "its preview instead, unless `at` names another point. Without `at`, responds with 503 if another member has that preview.",
     write: "local",
     headers: identityHeader,
     body: {

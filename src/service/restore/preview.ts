@@ -62,6 +62,15 @@ export interface Preview {
   readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */
   readonly error?: string;
+  /** Set from the start of a run that writes keys until it has succeeded. The preview may have their only copy. */
+  readonly unfinished?: UnfinishedRun | undefined;
+}
+
+export interface UnfinishedRun {
+  /** Chosen by the client, so that it can find the preview again. */
+  readonly name?: string | undefined;
+  /** The id of the latest job that has written from the preview. */
+  readonly job?: string;
 }
 
 /** Whether the preview undoes a restore of keys. */

@@ -120,10 +120,11 @@ interface Held {
 
 /**
  * The limit of open previews, each of which needs a Worker and a copy on disk. The least recently used is
- * evicted.
+ * evicted, but that of an unfinished run comes last.
  */
 const previewsMax = 3;
 const unusedMsMax = 30 * 60_000;
+const unfinishedMsMax = 24 * 3_600_000;
 const lookMs = 60_000;
 const sourceLengthMax = 200;
 const standbyRestoreText =
@@ -156,7 +157,11 @@ export class Previews {
 
   /** Lists this member's previews, newest first. */
   list(): Preview[] {
-    return Array.from(this.#held.values(), ({ preview }) => preview).toReversed();
+    const { resetIndex } = this.parts.member.state;
+    // After a reset, the revisions are those of another history, so no run can be continued.
+    return Array.from(this.#held.values(), (held) =>
+      held.resetIndex === resetIndex ? held.preview : { ...held.preview, unfinished: undefined },
+    ).toReversed();
   }
 
   get(id: string): Preview {
@@ -209,6 +214,33 @@ export class Previews {
         "the preview does not contain a deletion; open one with POST /deletion-previews",
       );
     return this.#use(held, work);
+  }
+
+  /** Marks the run that a client is about to start as unfinished, until the client closes the preview. */
+  keep(id: string, name: string): Preview {
+    const held = this.#opened(id);
+    held.usedAtMs = this.parts.member.monotonicMs();
+    return (held.preview = { ...held.preview, unfinished: { name } });
+  }
+
+  /** Starts a job that writes keys from a preview. The preview has an unfinished run until that job succeeds. */
+  startWriting<Result>(
+    id: string,
+    kind: string,
+    call: Call,
+    work: (job: JobContext) => Promise<Result>,
+  ): JobView<Result> {
+    const held = this.#opened(id);
+    const { name, job: earlierJob } = held.preview.unfinished ?? {};
+    // A command that has been killed never learns the result, so its user will repeat it.
+    const awaitsClose = name !== undefined && earlierJob === undefined;
+    const view = this.parts.jobs.start(kind, call, async (job) => {
+      const result = await work(job);
+      if (!awaitsClose) held.preview = { ...held.preview, unfinished: undefined };
+      return result;
+    });
+    held.preview = { ...held.preview, unfinished: { name, job: view.id } };
+    return view;
   }
 
   /** Opens the keys at an earlier revision. The preview has no leases or users, so it cannot replace the store. */
@@ -400,7 +432,7 @@ export class Previews {
     seenRevision: number | undefined,
     call: Call,
   ): Promise<JobView<CopyResult>> {
-    const { member, jobs, restores, keyRestores } = this.parts;
+    const { member, restores, keyRestores } = this.parts;
     if (await this.#lacksKey(id, wish)) throw new StoreError(GrpcCode.notFound, missingKeyText);
     await waitIn("consensus", call, member.linearizable());
     const readOnly = readOnlyRefusalOf(member, "keys");
@@ -419,7 +451,7 @@ export class Previews {
     if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision))
       throw failedPrecondition("the store was replaced after the comparison; compare again");
     return keyRestores.track(`${id} ${order.kind} ${order.name}`, (onCommit) =>
-      jobs.start("copy back", call, (job) =>
+      this.startWriting(id, "copy back", call, (job) =>
         this.#use(held, async (snapshot): Promise<CopyResult> => {
           const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
           const revisionBefore = String(member.state.revision);
@@ -625,7 +657,7 @@ export class Previews {
     if (this.#held.size < previewsMax) return;
     const unused = [...this.#held.values()]
       .filter(({ users }) => users === 0)
-      .sort((a, b) => a.usedAtMs - b.usedAtMs);
+      .sort((a, b) => Number(this.#isNeeded(a)) - Number(this.#isNeeded(b)) || a.usedAtMs - b.usedAtMs);
     const spare = unused.find(({ preview }) => preview.error !== undefined) ?? unused[0];
     if (spare === undefined)
       throw new StoreError(
@@ -635,10 +667,16 @@ export class Previews {
     this.#close(spare);
   }
 
+  /** Whether an interrupted run has keys left to write from this preview. */
+  #isNeeded({ preview: { unfinished } }: Held): boolean {
+    return unfinished !== undefined && this.parts.jobs.get(unfinished.job ?? "")?.state !== "done";
+  }
+
   async #closeWhenUnused(held: Held): Promise<void> {
     const { member } = this.parts;
     while (this.#held.has(held.preview.id)) {
-      if (held.users === 0 && member.monotonicMs() - held.usedAtMs >= unusedMsMax) return this.#close(held);
+      const idleMsMax = this.#isNeeded(held) ? unfinishedMsMax : unusedMsMax;
+      if (held.users === 0 && member.monotonicMs() - held.usedAtMs >= idleMsMax) return this.#close(held);
       await member.pause(lookMs);
     }
   }

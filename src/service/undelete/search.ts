@@ -27,7 +27,7 @@ export interface WantedDeletion {
 }
 
 export interface SearchParts {
-  readonly member: MemberWith<"health" | "requests" | "space" | "state" | "storage" | "time">;
+  readonly member: MemberWith<"cluster" | "health" | "requests" | "space" | "state" | "storage" | "time">;
   readonly backups: Backups;
 }
 

@@ -16,11 +16,20 @@ export const defaultSinceMs = 2 * 86_400_000;
 export const omittedText =
   "Routine deletions are not listed, such as events, expired leases, and controller-managed pods, ReplicaSets and Jobs.";
 
+export const resumedWarning =
+  "this continues an interrupted undelete of the same target; to undo a later deletion, finish this one first, or specify a point in time";
+
 export const shown = (name: string): string => plainLine(fromBinaryString(name));
 
 export function targetText({ kind, name, apiPrefix }: Target): string {
   if (kind === "prefix" && name === "") return "all keys";
   return `${kind} ${shown(name)}${apiPrefix === undefined ? "" : ` under ${shown(apiPrefix)}`}`;
+}
+
+/** A namespace without an API prefix is that of any API server. */
+export function isSameTarget(one: Target, other: Target): boolean {
+  const { apiPrefix = other.apiPrefix } = one;
+  return one.kind === other.kind && one.name === other.name && apiPrefix === (other.apiPrefix ?? apiPrefix);
 }
 
 /** The range that contains the target's own keys. Contents and dependents may be outside it. */

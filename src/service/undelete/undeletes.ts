@@ -2,21 +2,23 @@
 import type { Call } from "../../api/call";
 import { pacer } from "../../api/pacer";
 import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
-import type { Jobs, JobView } from "../jobs";
+import type { JobView } from "../jobs";
 import { readOnlyRefusalOf } from "../read-only";
-import type { Preview } from "../restore/preview";
+import type { Preview, PreviewOrigin } from "../restore/preview";
 import { spaceOf } from "../write-back/quota-space";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
 import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
 import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
+import { refuseIfUnfinishedElsewhere, unfinishedUndeleteMethod } from "./other-members";
+import { outdatedKeysOf } from "./outdated-keys";
 import type { Instant } from "./periods";
 import { creationsOf, planUndelete, type UndeletePlan } from "./plan";
 import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
-import type { WantedDeletion } from "./search";
-import { namedKeyOf, targetText } from "./target";
+import { destinationOf, usesHistory, type WantedDeletion } from "./search";
+import { isSameTarget, namedKeyOf, shown, targetText } from "./target";
 import { jobWriteBack, restoredStore } from "../write-back/member-store";
 
 export interface DeletionList {
@@ -35,9 +37,7 @@ export interface DeletedKeys {
   readonly isRecent: boolean;
 }
 
-interface UndeletesParts extends OpenerParts {
-  readonly jobs: Jobs;
-}
+type Source = Pick<WantedDeletion, "target" | "destination" | "series">;
 
 export const undeleteJobKind = "undelete";
 const standbyText =
@@ -48,7 +48,14 @@ export class Undeletes {
   /** The map is weak, so that closing a preview also frees its entry. */
   readonly #opened = new WeakMap<OpenedSnapshot, OpenedDeletion>();
 
-  constructor(private readonly parts: UndeletesParts) {}
+  /** What each preview was opened for. Its `origin` stays the same object. */
+  readonly #sources = new WeakMap<PreviewOrigin, Source>();
+
+  constructor(private readonly parts: OpenerParts) {
+    parts.member.calls.answer(unfinishedUndeleteMethod, (source) => ({
+      revisions: this.#unfinishedOf(source).map(({ facts }) => facts!.revision),
+    }));
+  }
 
   /** Lists the deletions in this member's retained history. Needs no leader. */
   async list(rowsMax: number, call: Call): Promise<DeletionList> {
@@ -64,13 +71,27 @@ export class Undeletes {
     return { rows, total, start };
   }
 
-  /** Starts the job that finds a deletion and opens it as a preview. */
+  /**
+   * Starts the job that finds a deletion and opens it as a preview. Returns the preview of an unfinished undelete
+   * instead, if there is one: a new search could find a later deletion, or none after a compaction.
+   */
   async open(wanted: WantedDeletion, call: Call): Promise<Preview> {
     const { member, previews } = this.parts;
+    const { target, point, destination, series } = wanted;
     await member.linearizable();
-    return previews.openDeletion(
-      `the deletion of ${targetText(wanted.target)}`,
-      wanted.target,
+    const kept = this.#unfinishedOf(wanted).find(
+      ({ facts }) => point === undefined || ("revision" in point && point.revision === facts!.revision),
+    );
+    if (kept !== undefined) {
+      if (point === undefined && usesHistory(wanted)) await this.#refuseIfOutdated(kept, call);
+      return kept;
+    }
+    if (point === undefined) await refuseIfUnfinishedElsewhere(member, wanted);
+    else if ("revision" in point && (await this.#lacks(point.revision, wanted)))
+      await refuseIfUnfinishedElsewhere(member, wanted, point.revision);
+    const preview = previews.openDeletion(
+      `the deletion of ${targetText(target)}`,
+      target,
       call,
       async (load) => {
         const opened = await new Opener(this.parts, wanted, load).open();
@@ -79,6 +100,39 @@ export class Undeletes {
         return { revision: deletion.revision, keys: items.length, source, warnings };
       },
     );
+    this.#sources.set(preview.origin, { target, destination, series });
+    return preview;
+  }
+
+  /** Whether a revision is compacted, and there are no backups to read it from. */
+  async #lacks(revision: number, wanted: WantedDeletion): Promise<boolean> {
+    const { compactedRevision } = this.parts.member.state;
+    return revision < compactedRevision && (await destinationOf(this.parts, wanted)) === undefined;
+  }
+
+  /** This member's previews of unfinished undeletes, newest first. */
+  #unfinishedOf({ target, destination, series }: Source): Preview[] {
+    return this.parts.previews.list().filter(({ origin, unfinished }) => {
+      const own = unfinished && this.#sources.get(origin);
+      if (own === undefined) return false;
+      return isSameTarget(own.target, target) && own.destination === destination && own.series === series;
+    });
+  }
+
+  /** After a second accident, the user may mean that one. The old versions would then keep the newer ones out. */
+  #refuseIfOutdated({ id }: Preview, call: Call): Promise<void> {
+    const { member } = this.parts;
+    return this.#use(id, async ({ deletion, items }) => {
+      using history = new RetainedHistory(member, call);
+      const [key] = await outdatedKeysOf(member.state, history, deletion, items);
+      if (key === undefined) return;
+      throw new StoreError(
+        GrpcCode.failedPrecondition,
+        `an undelete of ${targetText(deletion.target)} is unfinished, but keys such as ${shown(key)} have been written ` +
+          `and deleted again since; to finish it, add --to-revision ${deletion.revision}, or to undo the later ` +
+          "deletion, add --to-time with a time just before it",
+      );
+    });
   }
 
   /** Predicts what {@link undelete} does now. `keysMax` limits the list of keys to create. */
@@ -91,11 +145,11 @@ export class Undeletes {
 
   /** Starts the job that creates the missing keys. It plans again, because the store may have changed since the preview. */
   async undelete(id: string, call: Call): Promise<JobView<UndeleteResult>> {
-    const { member, jobs } = this.parts;
+    const { member, previews } = this.parts;
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly !== undefined) throw refuse(readOnly);
     await this.#use(id, async () => {});
-    return jobs.start(undeleteJobKind, call, (job) =>
+    return previews.startWriting(id, undeleteJobKind, call, (job) =>
       this.#use(id, async (opened, snapshot): Promise<UndeleteResult> => {
         const plan = await this.#plan(opened, job);
         if (plan.rejection !== undefined) throw new StoreError(GrpcCode.failedPrecondition, plan.rejection);

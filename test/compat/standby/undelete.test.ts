@@ -1,7 +1,9 @@
 /** `keelson undelete --into`, from a standby into a real etcd. */
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { randomBytes } from "node:crypto";
+import { refuse } from "../../../src/base/errors";
 import type { GrpcClient } from "../../../src/client/grpc-client";
+import { SourceStore } from "../../../src/command/undelete/source-store";
 import { TestCa } from "../../../src/transport/tls/test-support";
 import { runCommand } from "../../rest/commands";
 import { isFullLevel } from "../../tools/level";
@@ -193,6 +195,29 @@ test("--into plans again after the confirmation", async () => {
   expect(await child.exited).toBe(3);
   await until("the skipped key is named", () => screen.includes("app/leased: its lease has expired"));
   expect(await valuesOf(source)).toEqual({ "app/0": "newer", "app/1": "v" });
+});
+
+test("an interrupted --into is finished from the standby's preview", async () => {
+  await using stage = new Stage();
+  const etcd = await stage.own(quickEtcd());
+  const source = stage.client(etcd.url);
+  await putMany(source, "app/", 3);
+  const before = await valuesOf(source);
+  await deleteApp(source);
+  const standby = await startStandby(stage, etcd.url);
+  await untilCaughtUp(standby);
+  const run = () => undelete(standby.url, `--into=${etcd.url}`, "--yes");
+  {
+    using _ = spyOn(SourceStore.prototype, "commit").mockRejectedValue(refuse("noLeader"));
+    expect((await run()).error).toMatch(
+      /run:\n {2}keelson undelete --to-revision \d+ --prefix app\/ --into http/,
+    );
+  }
+  await put(source, "app/job");
+  await deleteApp(source);
+  await compactAll(source);
+  expect(await run()).toMatchObject({ code: 0 });
+  expect(await valuesOf(source)).toEqual(before);
 });
 
 test.each(["etcd", "Keelson"])("an undelete stops before it exceeds the quota of %s", async (software) => {

@@ -217,7 +217,8 @@ function Opened({ request, prefix }: { readonly request: PageRequest; readonly p
   return (
     <Disclosure summary={`Open previews (${previews.length})`} class="section">
       <p class="muted">
-        A preview uses disk space on this member until you close it or it has been idle for 30 minutes.
+        A preview uses disk space on this member until you close it or it has been idle for 30 minutes, or for
+        24 hours after an interrupted restore or undelete.
       </p>
       {previews.map((one) => (
         <Form request={request} action={`/restore/${one.id}/close`} class="bare open-preview">
@@ -225,6 +226,7 @@ function Opened({ request, prefix }: { readonly request: PageRequest; readonly p
             {one.origin.kind === "deletion"
               ? `Undelete ${targetText(one.origin.target)}`
               : `From ${sourceText(request, one)}`}
+            {one.unfinished !== undefined && " (unfinished)"}
           </a>
           <Button>Close</Button>
         </Form>

@@ -56,6 +56,7 @@ export const findDeletion: Action = {
         series,
       };
       const preview = await request.services.undeletes.open(wanted, request.call);
+      if (preview.unfinished !== undefined) return { kind: "done", to: previewHref(preview) };
       rememberSearch(preview, search);
       return { kind: "done", to: previewHref(preview, "/progress") };
     } catch (error) {

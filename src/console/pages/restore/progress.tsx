@@ -32,12 +32,14 @@ const words: Readonly<Record<string, { readonly title: string; readonly failed: 
   },
   "copy back": {
     title: "Restore of keys",
-    failed: "The restore stopped. Some keys may have been written; run it again to restore the rest",
+    failed:
+      "The restore stopped. Some keys may have been written; go back to the preview to restore the rest",
   },
   restore: { title: "Restore of the whole store", failed: "The restore failed" },
   [undeleteJobKind]: {
     title: "Undelete",
-    failed: "The undelete stopped. Some keys may have been recreated; run it again to recreate the rest",
+    failed:
+      "The undelete stopped. Some keys may have been recreated; go back to the preview to recreate the rest",
   },
 };
 
@@ -55,13 +57,8 @@ export const progressPage: Page = {
       throw new Problem("not-found", "Job not found on this member.", {
         fix: "Start again on the Restore page.",
       });
-    const { kind } = preview.origin;
-    const isUndelete = kind === "deletion";
+    const isUndelete = preview.origin.kind === "deletion";
     if (isUndelete && job.id === preview.job) return searchContent(request, job);
-    const back = sourceHref(
-      prefixOf(query),
-      kind === "history" ? "point" : kind === "undo" ? undefined : kind,
-    );
     return {
       title: isUndelete ? `${said.title} of ${targetText(targetOf(preview))}` : said.title,
       body: (
@@ -88,9 +85,7 @@ export const progressPage: Page = {
                     <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
                   </NoticeBox>
                   <UndoButton job={job} />
-                  <LinkButton href={isUndelete ? previewHref(preview) : back} icon="arrow-left">
-                    {isUndelete ? "Back to the preview" : "Choose another restore point"}
-                  </LinkButton>
+                  <BackButton request={request} job={job} />
                 </>
               )}
             </div>
@@ -101,6 +96,26 @@ export const progressPage: Page = {
     };
   },
 };
+
+/** A job that has written some keys is finished from its preview, which may have their only copy. */
+function BackButton({ request, job }: { readonly request: PageRequest; readonly job: JobView }): Html {
+  const preview = previewOf(request);
+  const [{ kind }, prefix] = [preview.origin, prefixOf(request.query)];
+  if (kind === "deletion" || job.kind === "copy back")
+    return (
+      <LinkButton href={previewHref(preview, "", parameter("prefix", prefix))} icon="arrow-left">
+        Back to the preview
+      </LinkButton>
+    );
+  return (
+    <LinkButton
+      href={sourceHref(prefix, kind === "history" ? "point" : kind === "undo" ? undefined : kind)}
+      icon="arrow-left"
+    >
+      Choose another restore point
+    </LinkButton>
+  );
+}
 
 /** Live content cannot contain a form, so a failed search also continues on the next page, which shows the reason. */
 function searchContent(request: PageRequest, job: JobView): PageContent {

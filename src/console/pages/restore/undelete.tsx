@@ -3,7 +3,7 @@
 import type { Answer } from "../../../api/http/answer";
 import { countOf, plural } from "../../../base/text/format";
 import type { Deletion, PlanReport } from "../../../service/undelete/report";
-import { targetText } from "../../../service/undelete/target";
+import { resumedWarning, targetText } from "../../../service/undelete/target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
@@ -46,6 +46,7 @@ export const undeletePage: Page = {
     if (preview.facts === undefined) return seeOther(previewHref(preview, "/progress"));
     const { deletion, ...plan } = await services.undeletes.preview(preview.id, keysMax, call);
     const into = intoFlag(request);
+    const warnings = [...(preview.warnings ?? []), ...(preview.unfinished ? [resumedWarning] : [])];
     return {
       title: `Preview: undelete ${targetText(deletion.target)}`,
       body: (
@@ -65,7 +66,7 @@ export const undeletePage: Page = {
                 </NoticeBox>
               )
             )}
-            {preview.warnings?.map((warning) => (
+            {warnings.map((warning) => (
               <NoticeBox tone="warn" title="Warning">
                 <p>{sentenceOf(warning)}</p>
               </NoticeBox>

@@ -105,6 +105,7 @@ export const restoreKeysAfterCompaction: Action = {
       await compactHistory(world);
       // The tombstones are removed in the background.
       await journal.linger(1_000);
+      await operator.call("POST", `/previews/${preview.id}/keep`, { at, body: { name: "copy" } });
       await operator.runJob(`/previews/${preview.id}/copy`, { at, body: { prefix, revision } });
       return prefix;
     });

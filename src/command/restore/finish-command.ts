@@ -1,0 +1,35 @@
+/** Builds the command that finishes an interrupted `keelson restore` or `keelson undelete`. */
+import { argumentOf } from "../../base/text/shell-words";
+import { withoutPasswords } from "../../config/passwords";
+import { bytesOf } from "../framework/byte-text";
+import type { CommandLine } from "../framework/command-line";
+import type { Flag } from "../framework/flag";
+
+/** The flags that can select other keys in the next run, as `--to-time "5 min ago"` does. */
+const pointFlags = new Set(["to", "to-time", "to-revision", "latest", "since"]);
+
+/**
+ * Repeats the command line without its passwords, and with `exact` in place of its point in time. `exact` must be
+ * quoted already.
+ */
+export function finishCommandOf(name: string, line: CommandLine, exact: readonly string[]): string {
+  const flags = [...line.flags]
+    .filter(([flagName]) => !pointFlags.has(flagName))
+    .flatMap(([flagName, flag]) => line.all(flagName).flatMap((text) => wordsOf(flagName, flag, text)));
+  const keys = line.arguments.map(quoted);
+  const words = line.arguments.some((key) => key.startsWith("-"))
+    ? [...exact, ...flags, "--", ...keys]
+    : [...keys, ...exact, ...flags];
+  return ["keelson", name, ...words].join(" ");
+}
+
+const quoted = (text: string): string => argumentOf(bytesOf(text))!;
+
+function wordsOf(name: string, { type: { secrecy, standsAlone } }: Flag, text: string): string[] {
+  // Without its password, the command prompts for it.
+  if (secrecy === "value") return [];
+  if (standsAlone === true) return [text === "true" ? `--${name}` : `--${name}=${text}`];
+  if (secrecy === "login") return [`--${name}`, quoted(text.replace(/:.*/s, ""))];
+  const isUrl = name === "endpoints" || name === "into";
+  return [`--${name}`, quoted(isUrl ? withoutPasswords(text).replaceAll("***@", "") : text)];
+}
