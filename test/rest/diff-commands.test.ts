@@ -68,9 +68,15 @@ test.each(["", " -w json", " --keys-only"])(
       for (const prefix of ["k/", ""])
         expect(await expectSameAsWithoutRest(`diff ${prefix} --rev ${points}${flags}`)).toBe(0);
     for (const points of [`${full}..${many}`, `${many}..${few}`])
-      expect(await expectSameAsWithoutRest(`diff k/ --rev ${points}${flags}`)).toBeLessThan(keyCount);
+      expect(await expectSameAsWithoutRest(`diff k/ --rev ${points}${flags}`)).toBeLessThan(2 * keyCount);
   },
 );
+
+test("after a stretch of many changes, a diff asks the member again", async () => {
+  using requests = spyOn(RestClient.prototype, "request");
+  await runCommand(member.url, ["ctl", "diff", "k/", `--rev=${revisions[0]}`]);
+  expect(requests.mock.calls.length).toBeGreaterThan(1);
+});
 
 test.each([
   "--sort size --limit 10",

@@ -164,29 +164,24 @@ export async function* changesBetween(
       yield pair;
     }
   }
-  /** Returns the key at which the changes have become sparse, if the member can continue there. */
-  async function* readSides(start: Uint8Array): AsyncGenerator<Change, Uint8Array | undefined> {
-    let credit = probedKeys;
-    total = done;
-    for await (const { key, before, after } of pairsOf(
-      counted(points[0], start),
-      counted(points[1], start),
-    )) {
-      if (asks && credit-- === 0) return key;
-      if (isSame(before, after)) continue;
-      credit = Math.min(credit + keysPerChangeMax, pageKeys);
-      yield changeOf(key, before, after);
-    }
-    return undefined;
-  }
   let start: Uint8Array | undefined = rangeOf(scope).key;
   for (let limit = firstPageKeys; start !== undefined; limit = pageKeys) {
     const page: Page | undefined = asks ? await askMember(session, scope, points, start, limit) : undefined;
-    if (page === undefined) asks = false;
-    else {
-      yield* page.changes;
-      start = page.next;
+    asks = page !== undefined;
+    yield* page?.changes ?? [];
+    const rest: Uint8Array | undefined = page === undefined ? start : page.next;
+    if (rest === undefined) return;
+    // Each key costs one credit, and each change earns some. Without credit, the member continues.
+    let credit = probedKeys;
+    [start, total] = [undefined, done];
+    for await (const pair of pairsOf(counted(points[0], rest), counted(points[1], rest))) {
+      if (asks && credit-- === 0) {
+        start = pair.key;
+        break;
+      }
+      if (isSame(pair.before, pair.after)) continue;
+      credit = Math.min(credit + keysPerChangeMax, pageKeys);
+      yield changeOf(pair.key, pair.before, pair.after);
     }
-    if (start !== undefined) start = yield* readSides(start);
   }
 }
