@@ -5,7 +5,6 @@ import { splitLine } from "../../src/command/completion/shell-words";
 import { runCaptured } from "../../src/command/framework/test-support";
 import { type CommandName, loadCommand } from "../../src/command/commands";
 import type { PreviewJson } from "../../src/rest/operations/restore";
-import { KvService } from "../../src/service/kv/kv";
 import { keelsonCommand } from "../tools/server";
 import { until } from "../tools/until";
 import { runCommand } from "./commands";
@@ -30,23 +29,21 @@ async function startWithAccident(size = 1): Promise<string> {
   return revision;
 }
 
-/** Lets one transaction through, and calls `then` before each later one. */
-function afterFirstBatch(then: () => Promise<void>) {
-  const { txnResponse } = KvService.prototype;
+/** Lets `passed` transactions through, and calls `then` before each later one. */
+function afterBatches(passed: number, then: () => Promise<void>) {
+  const { member } = members[0]!.server;
+  const write = member.write.bind(member);
   let batches = 0;
-  return spyOn(KvService.prototype, "txnResponse").mockImplementation(async function (
-    this: KvService,
-    ...call
-  ) {
-    if (call[0].success.some(({ request }) => request.case === "requestPut") && batches++ > 0) await then();
-    return txnResponse.apply(this, call);
-  });
+  return spyOn(member, "write").mockImplementation((async (...call: Parameters<typeof write>) => {
+    if (call[0].case === "txn" && batches++ >= passed) await then();
+    return write(...call);
+  }) as typeof write);
 }
 
 /** Runs a command that loses quorum after its first batch. Returns the command that it prints. */
-async function interrupted(line: string, url?: string): Promise<string> {
-  using _ = afterFirstBatch(() => Promise.reject(refuse("noLeader")));
-  const { code, error } = await keelson(line, url);
+async function interrupted(line: string): Promise<string> {
+  using _ = afterBatches(1, () => Promise.reject(refuse("noLeader")));
+  const { code, error } = await keelson(line);
   expect([code, error]).toEqual([1, expect.stringMatching(/To finish it, run:\n {2}keelson .*\n$/)]);
   return error.trimEnd().split("\n").at(-1)!.trim();
 }
@@ -120,7 +117,7 @@ test.each([
     const [reached, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const line = "undelete --prefix app/ --yes";
     {
-      using _ = afterFirstBatch(() => (reached.resolve(), released.promise));
+      using _ = afterBatches(1, () => (reached.resolve(), released.promise));
       await using child = Bun.spawn(
         [...keelsonCommand(), ...line.split(" "), `--endpoints=${members[0]!.url}`],
         {
@@ -163,9 +160,7 @@ test("the printed command has no passwords, and quotes its key", async () => {
   await runCommand(members[0]!.url, ["ctl", "user", "add", "root:secret"]);
   await ask("PUT", "/kv/-my%20key", "old");
   await ask("DELETE", "/kv/-my%20key");
-  using _ = spyOn(KvService.prototype, "txnResponse").mockImplementation(() =>
-    Promise.reject(refuse("noLeader")),
-  );
+  using _ = afterBatches(0, () => Promise.reject(refuse("noLeader")));
   const connection = `--endpoints ${members[0]!.url} --user root`;
   for (const login of [":secret", " --password secret"]) {
     const { error } = await runPrinted(`keelson undelete -y ${connection}${login} -- '-my key'`);

@@ -168,7 +168,7 @@ async function undelete(
   report(result, resultText(deletion, result));
   if (isText) printLines(surpriseLines(plan, result));
   const { skipped, conflicts, unpaused = [] } = result;
-  unpaused.forEach(warn);
+  warn(call, unpaused);
   return skipped + conflicts + unpaused.length > 0 ? skippedExitCode : 0;
 }
 
