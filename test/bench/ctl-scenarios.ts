@@ -133,6 +133,8 @@ function browseScenario(name: string, keyCount: number): Scenario {
         "ls-sort": await cpuMsOf("ls k/ --sort size --limit 10"),
       };
       await fill(server, keys, Buffer.alloc(85, "c"));
+      // Otherwise only a server that has served the rows above with range reads would be warm.
+      await cpuMsOf(diff);
       return outcomeOf({ ...few, "diff-all": await cpuMsOf(diff) });
     },
   };
