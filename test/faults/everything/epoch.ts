@@ -17,6 +17,8 @@ import type { Secrets } from "./secrets";
 export const tenantPrefix = "tenant/";
 export const podPrefix = "pod/";
 export const operatorPrefix = "operator/";
+/** Starts the prefixes of the operator's Kubernetes objects, which need a leading slash. */
+export const objectsPrefix = "/operator-";
 /** Each of these keys is written once, and never deleted. */
 export const keptPrefix = "kept/";
 
@@ -161,7 +163,7 @@ export class Epoch {
           }),
         ),
         isUnrecorded: (key) =>
-          [tenantPrefix, podPrefix, operatorPrefix].some((prefix) => key.startsWith(prefix)),
+          [tenantPrefix, podPrefix, operatorPrefix, objectsPrefix].some((prefix) => key.startsWith(prefix)),
         problemsMax: 3,
       },
     );

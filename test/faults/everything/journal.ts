@@ -31,6 +31,8 @@ export const checkNames = [
   "no outside text without a login",
   "no values or secrets in traces",
   "exactly the expected keys",
+  "objects are written safely",
+  "written objects are as reported",
   "access is as granted",
   "leases end only as asked",
   "a held level does not rise",

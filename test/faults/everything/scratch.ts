@@ -1,4 +1,5 @@
 /** Keys that one action owns, so that it knows exactly what they must be. */
+import type { ClusterMember } from "../../tools/cluster";
 import { change, viaRest } from "./change";
 import type { Keys } from "./checks/effects";
 import { markedValue } from "./draw";
@@ -20,6 +21,15 @@ export function below(prefix: string, keys: Keys): Keys {
   return Object.fromEntries(Object.entries(keys).map(([name, value]) => [prefix + name, value]));
 }
 
+function txnOf(prefix: string, keys: Keys, deleted: readonly string[]): object {
+  const operations = [
+    ...Object.entries(below(prefix, keys)).map(([key, value]) => ({ put: { key, value } })),
+    ...deleted.map((name) => ({ delete: { key: prefix + name } })),
+  ];
+  // The key never exists. An object with `then` would pass for a promise.
+  return { compare: [{ key: scratchPrefix, target: "exists", exists: true }], else: operations };
+}
+
 /** Writes and deletes up to 128 keys in one transaction. */
 export function writeKeys(
   world: World,
@@ -27,13 +37,19 @@ export function writeKeys(
   keys: Keys,
   deleted: readonly string[] = [],
 ): Promise<void> {
-  const operations = [
-    ...Object.entries(below(prefix, keys)).map(([key, value]) => ({ put: { key, value } })),
-    ...deleted.map((name) => ({ delete: { key: prefix + name } })),
-  ];
-  const compare = [{ key: scratchPrefix, target: "exists", exists: true }];
-  // The key never exists. An object with `then` would pass for a promise.
-  return change(world, "write keys", [viaRest("POST", "/txn", { compare, else: operations })]);
+  return change(world, "write keys", [viaRest("POST", "/txn", txnOf(prefix, keys, deleted))]);
+}
+
+/** Like {@link writeKeys}, but makes one attempt. Returns the revision. */
+export async function sendKeys(
+  { operator }: World,
+  at: ClusterMember,
+  prefix: string,
+  keys: Keys,
+  deleted: readonly string[] = [],
+): Promise<number> {
+  const body = txnOf(prefix, keys, deleted);
+  return Number((await operator.call<{ revision: string }>("POST", "/txn", { at, body })).revision);
 }
 
 /** Other actions rely on a small store. */

@@ -17,6 +17,7 @@ import * as manualMembers from "./manual-members";
 import * as membership from "./membership";
 import { migrate } from "./migration";
 import { outgrowMoment } from "./moments";
+import { writeObjects } from "./objects";
 import { maintainOffline } from "./offline";
 import * as otherClusters from "./other-clusters";
 import * as outside from "./outside";
@@ -145,6 +146,7 @@ export const actions: Readonly<Record<string, Action>> = {
   "hold-level-too-late": upgrades.holdLevelTooLate,
   "roll-back-in-power-cut": volumes.rollBackInPowerCut,
   "undelete-keys": undeleteKeys,
+  "write-objects": writeObjects,
 };
 
 export const actionNames = Object.keys(actions);
