@@ -1,10 +1,9 @@
 /** A kubeadm cluster with one control plane node. */
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
-import { until } from "../tools/until";
-import { patienceMs } from "./command";
 import { editConfiguration, init, join, reset } from "./kubeadm";
 import type { Node } from "./node";
+import { deployShop, restoreKeys, startKubeProxy, undeleteNamespace } from "./restores";
 import {
   apiServersOf,
   bootNodes,
@@ -93,29 +92,6 @@ async function refuseRollbackWithoutResponse(node: Node, workload: Workload): Pr
   expect(await storesOf(node)).toEqual(["Keelson"]);
 }
 
-async function undeleteNamespace(node: Node): Promise<void> {
-  logStep("kubectl delete namespace, and keelson undelete");
-  const uidsOf = async (kinds: string) =>
-    (await node.run(`kubectl -n shop get ${kinds} -o jsonpath='{.items[*].metadata.uid}'`)).split(" ");
-  await node.run(`kubectl create namespace shop &&
-    kubectl -n shop create deployment web --replicas=2 --image=${node.software.pauseImageName} &&
-    kubectl -n shop rollout status deployment web --timeout=4m`);
-  const [objects, pods] = [await uidsOf("deployments,replicasets,serviceaccounts"), await uidsOf("pods")];
-  const containers = async () =>
-    (await node.run("crictl ps --quiet --label io.kubernetes.pod.namespace=shop")).match(/\w+/g) ?? [];
-  await node.run("kubectl delete namespace shop --timeout=4m");
-  expect(await containers()).toEqual([]);
-
-  const pki = "/etc/kubernetes/pki/etcd";
-  await node.run(`kubectl -n kube-system exec etcd-${node.name} -- keelson undelete --namespace shop --yes \\
-    --endpoints https://127.0.0.1:2379 --cacert ${pki}/ca.crt --cert ${pki}/server.crt --key ${pki}/server.key`);
-  // The restored status says that the pods are ready, so only the node can show that they are.
-  await until("the pods run again", async () => (await containers()).length === 2, patienceMs);
-  await node.run("kubectl -n shop wait --for=condition=Ready --timeout=4m pods --all");
-  expect(await uidsOf("deployments,replicasets,serviceaccounts")).toEqual(objects);
-  expect(new Set(await uidsOf("pods")).difference(new Set(pods)).size).toBe(2);
-}
-
 isolatedTest(
   import.meta.path,
   "a single node migrates as the manual says, and a second one can join it",
@@ -155,7 +131,7 @@ isolatedTest(
 
 isolatedTest(
   import.meta.path,
-  "kubeadm init works with the drop-in image, also after a reset, and an undeleted namespace runs its pods again",
+  "kubeadm init works with the drop-in image, also after a reset, and a Service routes to its undeleted and restored pods",
   async () => {
     await using stack = new AsyncDisposableStack();
     const [node] = (await bootNodes(stack, 1)) as [Node];
@@ -166,7 +142,10 @@ isolatedTest(
       await workload.verify();
       expect(await storesOf(node)).toEqual(["Keelson"]);
       if (round === 2) {
+        startKubeProxy(node);
+        await deployShop(node);
         await undeleteNamespace(node);
+        await restoreKeys(node);
         await workload.verify();
       }
       await reset(node);

@@ -98,6 +98,7 @@ function installPrograms(keelson: string, kubernetesVersion: string): string {
   const programs = {
     "local/bin/crictl": crictlTool.ensure(),
     "local/bin/keelson": keelson,
+    "local/bin/kube-proxy": join(kubernetesNodeTool(kubernetesVersion).ensure(), "kube-proxy"),
     "local/bin/kubeadm": join(kubernetesNodeTool(kubernetesVersion).ensure(), "kubeadm"),
     "local/bin/kubectl": join(kubernetesClientTool.ensure(), "kubectl"),
     "local/bin/kubelet": join(kubernetesNodeTool(kubernetesVersion).ensure(), "kubelet"),
