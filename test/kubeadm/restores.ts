@@ -60,7 +60,7 @@ async function runWithPause(node: Node, script: string): Promise<void> {
   const before = await Promise.all(names.map(leaderOf));
   const startMs = Date.now();
   const output = await node.run(script);
-  logStep(`the command took ${Date.now() - startMs} ms:\n${output}`);
+  logStep(`the command took ${Date.now() - startMs} ms`);
   expect(output).toContain("will restart");
   expect(output).not.toContain("could not pause");
   for (const [at, name] of names.entries()) {
@@ -112,7 +112,7 @@ export async function restoreKeys(node: Node): Promise<void> {
     kubectl -n shop wait --for=delete --timeout=4m pods --all`);
   await expectNoContainers(node);
 
-  // Exit code 3 means skipped keys: the nodes and API servers keep renewing their Leases.
+  // Exit code 3 means skipped keys. Kubernetes may change any key after the preview.
   await runWithPause(node, `${keelson(node, "restore --to good --keep-added --yes")} || [ $? = 3 ]`);
   await expectRouting(node);
   expect(await fieldOf(node, "pods", "metadata.uid")).toEqual(pods);

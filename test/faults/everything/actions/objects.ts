@@ -15,7 +15,8 @@ const anyPrefix = "/any/";
 const object = (path: string, fields?: ObjectFields): Keys => ({
   [path]: objectJson(anyPrefix + path, fields),
 });
-const claim = (name: string, uid = name): Keys => object(`persistentvolumeclaims/shop/${name}`, { uid });
+const claim = (name: string, uid = name): Keys =>
+  object(`persistentvolumeclaims/shop/${name}`, { uid, spec: { volumeName: name } });
 const volume = (name: string): Keys =>
   object(`persistentvolumes/${name}`, {
     spec: { persistentVolumeReclaimPolicy: "Delete", claimRef: { namespace: "shop", name, uid: name } },
