@@ -101,6 +101,8 @@ export const writeObjects: Action = {
   async run(world) {
     const { operator, journal, epoch } = world;
     const runs: Run[] = [];
+    // A compacted deletion is lost if it precedes the first backup.
+    await world.schedule.archived();
     // The kinds run side by side, because each run waits for its Leases.
     const kinds = Object.entries(writers).map(async ([kind, interfaces]) => {
       for (const [index, [name, writer]] of Object.entries(interfaces).entries()) {
