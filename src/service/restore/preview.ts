@@ -23,7 +23,7 @@ export interface RetainedKeys {
   readonly revision: Revision;
   /** A binary string. */
   readonly prefix: string;
-  /** The moment that retains `revision`. Set only if that revision is compacted. */
+  /** The moment that retains `revision`. */
   readonly moment?: Moment | undefined;
   /** Set to undo a restore of keys. Only keys whose last write is in `revisions` then differ from the store. */
   readonly undo?: {

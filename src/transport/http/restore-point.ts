@@ -49,7 +49,8 @@ export async function openPoint(context: Context, wanted: WantedPoint): Promise<
   const prefix = wanted.prefix ?? moment?.prefix ?? "";
   const isInMoment = moment !== undefined && !moment.lost && prefix.startsWith(moment.prefix);
   if (isCompacted && !isInMoment) return openArchived(context, wanted, point, compactedText(resolved));
-  const keys = { revision, prefix, moment: isCompacted ? moment : undefined };
+  // A moment is preferred to the history, which a compaction could remove before the preview has opened it.
+  const keys = { revision, prefix, moment: isInMoment ? moment : undefined };
   return services.previews.openRetained(`retained history, ${describe(resolved)}`, keys, call);
 }
 
