@@ -19,13 +19,15 @@ function builtTool(program: string): Tool {
 }
 
 /** CI has no time to build Kubernetes, so it downloads an older release. That one lists with Range, not RangeStream. */
-export function controlPlaneTools(isFull: boolean): [apiServer: Tool, controllerManager: Tool] {
+export function controlPlaneTools(
+  isFull: boolean,
+): [apiServer: Tool, controllerManager: Tool, scheduler: Tool] {
   const toolOf = (program: string) =>
     isFull ? builtTool(program) : condaTool(program, "kubernetes-server", "1.34.3");
-  return [toolOf("kube-apiserver"), toolOf("kube-controller-manager")];
+  return [toolOf("kube-apiserver"), toolOf("kube-controller-manager"), toolOf("kube-scheduler")];
 }
 
-export const [apiServerTool, controllerManagerTool] = controlPlaneTools(isFullLevel);
+export const [apiServerTool, controllerManagerTool, schedulerTool] = controlPlaneTools(isFullLevel);
 export const helmTool = condaTool("helm", "kubernetes-helm", "4.2.0");
 
 /** Counts the successful calls of the KV service, or of one of its methods, in the metrics of a store. */

@@ -66,7 +66,7 @@ export class Api {
     this.#closed.abort();
   }
 
-  async #fetch(method: string, path: string, body?: object): Promise<Response> {
+  async #fetch(method: string, path: string, body?: object, retries = 10): Promise<Response> {
     const response = await fetch(this.url + path, {
       method,
       headers: {
@@ -78,6 +78,11 @@ export class Api {
       signal: this.#closed.signal,
       timeout: false,
     });
+    // The API server answers with 429 while it reloads a cache. Kubernetes' own clients retry too.
+    if (response.status === 429 && retries > 0) {
+      await Promise.all([response.text(), Bun.sleep(1_000)]);
+      return this.#fetch(method, path, body, retries - 1);
+    }
     if (!response.ok) throw new ApiError(response.status, `${method} ${path}: ${await response.text()}`);
     return response;
   }

@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { openSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { killAtExit } from "../../tools/children";
+import type { Tool } from "../../tools/install";
 import { apiServerTool, controllerManagerTool, issueCertificate } from "../../tools/kubernetes";
 import { keelsonCommand } from "../../tools/server";
 import { untilAnswered } from "../../tools/until";
@@ -71,13 +72,9 @@ export function startApiServer(
   return { api, kubeconfig: file("kubeconfig"), child };
 }
 
-/** `directory` is that of its API server. Does not wait until the controllers run. */
-export function startControllerManager(directory: string, flags: string): ChildProcess {
-  return start(
-    directory,
-    [controllerManagerTool.ensure()],
-    `--kubeconfig=kubeconfig --leader-elect=false --secure-port=0 ${flags}`,
-  );
+/** Starts a controller manager or a scheduler, and does not wait until it runs. `directory` is that of its API server. */
+export function startComponent(directory: string, tool: Tool, flags: string): ChildProcess {
+  return start(directory, [tool.ensure()], `--kubeconfig=kubeconfig --secure-port=0 ${flags}`.trim());
 }
 
 /** Keeps its files and logs in `directory`. The processes end with the isolated process. */
@@ -96,7 +93,11 @@ export async function startControlPlane(directory: string): Promise<ControlPlane
       180_000,
     );
   await exists("the API server", "/api/v1/namespaces/default/services/kubernetes");
-  startControllerManager(directory, `--controllers=${controllers.join(",")}`);
+  startComponent(
+    directory,
+    controllerManagerTool,
+    `--leader-elect=false --controllers=${controllers.join(",")}`,
+  );
   await exists("the controller manager", "/api/v1/namespaces/default/serviceaccounts/default");
   return { api, kubeconfig };
 }

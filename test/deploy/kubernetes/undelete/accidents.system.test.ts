@@ -59,7 +59,7 @@ beforeAll(async () => {
   store = await stage.own(startKeelson({ flags: ["--unsafe-no-fsync"] }));
   undelete = new Undelete(stage, store.url);
   const definitions = ["kept", ...Object.keys(accidents)].map((name) => definition(customKind(name)));
-  cluster = await startCluster(stage, store.url, definitions);
+  cluster = await startCluster(stage, store.url, { definitions });
   // The objects are created after the backup, so only the log archive has them.
   backups = await startBackups(store.url);
   const bystanders = await createBystanders(cluster);

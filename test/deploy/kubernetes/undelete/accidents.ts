@@ -1,7 +1,18 @@
 /** Creates objects, deletes them as a user would by mistake, and checks that they have returned. */
 import { expect } from "bun:test";
 import { type Cluster, type Kind, ownedBy, type Resource } from "./cluster";
-import { configMap, definition, deployment, kinds, manifest, podSpec, secret, service } from "./manifests";
+import {
+  claim,
+  volume,
+  configMap,
+  definition,
+  deployment,
+  kinds,
+  manifest,
+  podSpec,
+  secret,
+  service,
+} from "./manifests";
 
 export interface Accident {
   /** The arguments of `keelson undelete`. */
@@ -55,21 +66,13 @@ export async function createDeployment(cluster: Cluster, namespace: string) {
 }
 
 export async function createBoundClaim(cluster: Cluster, namespace: string) {
-  const [accessModes, size] = [["ReadWriteOnce"], { storage: "1Gi" }];
-  const volume = await cluster.create(
-    manifest(kinds.volume, `${namespace}-data`, {
-      spec: { accessModes, capacity: size, storageClassName: namespace, hostPath: { path: "/data" } },
-    }),
-  );
-  const claim = await cluster.create(
-    manifest(kinds.claim, `${namespace}/data`, {
-      spec: { accessModes, resources: { requests: size }, storageClassName: namespace },
-    }),
-  );
-  return { volume, claim: await cluster.once(claim, isBound) };
+  return {
+    volume: await cluster.create(volume(`${namespace}-data`, namespace)),
+    claim: await cluster.once(await cluster.create(claim(`${namespace}/data`, namespace)), isBound),
+  };
 }
 
-const isBound = ({ status }: Resource): boolean => status!["phase"] === "Bound";
+export const isBound = ({ status }: Resource): boolean => status!["phase"] === "Bound";
 
 /** A namespace with one of everything. The definition of `custom` must exist. */
 export async function namespaceAccident(
@@ -80,7 +83,7 @@ export async function namespaceAccident(
 ): Promise<Accident> {
   const [namespace, account] = await createNamespace(cluster, name);
   const ports = [{ port: 5432 }];
-  const [web, { volume, claim }, job, selecting, obsolete, password, ...others] = await Promise.all([
+  const [web, bound, job, selecting, obsolete, password, ...others] = await Promise.all([
     createDeployment(cluster, name),
     createBoundClaim(cluster, name),
     ...[
@@ -109,7 +112,7 @@ export async function namespaceAccident(
     account,
     web.root,
     ...web.sets,
-    claim,
+    bound.claim,
     job!,
     selecting!,
     password!,
@@ -121,7 +124,7 @@ export async function namespaceAccident(
     objects,
     async happen() {
       await deleteAll(cluster, namespace, ...objects);
-      await cluster.once(volume, ({ status }) => status!["phase"] === "Released");
+      await cluster.once(bound.volume, ({ status }) => status!["phase"] === "Released");
     },
     async expectUndone() {
       await cluster.expectBack(objects);
@@ -129,7 +132,7 @@ export async function namespaceAccident(
       await expectNewPods(cluster, job!, jobPods);
       await dependentsOf(cluster, selecting!, kinds.endpointSlice, 1);
       await cluster.once(manifest(kinds.endpoints, `${name}/web`));
-      await cluster.once(volume, isBound);
+      await cluster.once(bound.volume, isBound);
       await cluster.expectBack(objects);
       expect(await cluster.get(obsolete!)).toBeUndefined();
     },

@@ -1,28 +1,13 @@
-/** A real API server with the controllers that react to a deletion. There is no kubelet, so pods stay pending. */
+/** A real API server, scheduler and controller manager. There is no kubelet, so pods do not start. */
 import { expect } from "bun:test";
 import { randomUUID } from "node:crypto";
 import type { Stage } from "../../../compat/migration/support";
 import { freePorts, scratchDir } from "../../../tools/server";
 import { until, untilAnswered } from "../../../tools/until";
 import { type Api, ApiError } from "../api";
-import { startApiServer, startControllerManager } from "../control-plane";
+import { startApiServer } from "../control-plane";
+import { Components, type ComponentOptions } from "./components";
 
-const controllers = [
-  "deployment-controller",
-  "endpoints-controller",
-  "endpointslice-controller",
-  "endpointslice-mirroring-controller",
-  "garbage-collector-controller",
-  "job-controller",
-  "namespace-controller",
-  "persistentvolume-binder-controller",
-  "persistentvolume-protection-controller",
-  "persistentvolumeclaim-protection-controller",
-  "replicaset-controller",
-  "serviceaccount-controller",
-  "serviceaccount-token-controller",
-  "statefulset-controller",
-];
 export const patienceMs = 180_000;
 
 export interface Resource {
@@ -39,6 +24,7 @@ export interface Resource {
   readonly spec?: Readonly<Record<string, unknown>>;
   readonly status?: Readonly<Record<string, unknown>>;
   readonly data?: Readonly<Record<string, string>>;
+  readonly endpoints?: readonly { readonly addresses: readonly string[] }[] | null;
 }
 
 export interface Kind {
@@ -77,7 +63,10 @@ const essenceOf = ({ metadata: { uid, ownerReferences, deletionTimestamp }, spec
 });
 
 export class Cluster {
-  constructor(readonly api: Api) {}
+  constructor(
+    readonly api: Api,
+    readonly components: Components,
+  ) {}
 
   create(manifest: Manifest): Promise<Resource> {
     return this.api.request("POST", collectionOf(manifest, manifest.metadata.namespace), manifest);
@@ -97,6 +86,10 @@ export class Cluster {
 
   patch(object: Manifest, patch: object): Promise<Resource> {
     return this.api.request("PATCH", pathOf(object), patch);
+  }
+
+  async patchStatus(object: Manifest, status: object): Promise<void> {
+    await this.api.request("PATCH", `${pathOf(object)}/status`, { status });
   }
 
   async delete(object: Manifest, propagationPolicy = "Background"): Promise<void> {
@@ -144,19 +137,23 @@ export class Cluster {
 
 const inDefault = { name: "default", namespace: "default" };
 
+interface ClusterOptions extends ComponentOptions {
+  readonly definitions?: readonly Manifest[];
+  readonly apiServerFlags?: readonly string[];
+}
+
 /** The garbage collector looks for new kinds only every 30 seconds, so `definitions` are created before it starts. */
 export async function startCluster(
   stage: Stage,
   storeUrl: string,
-  definitions: readonly Manifest[],
-  apiServerFlags: readonly string[] = [],
+  { definitions = [], apiServerFlags = [], ...options }: ClusterOptions = {},
 ): Promise<Cluster> {
   const directory = scratchDir("undelete");
   const [port] = await freePorts(1);
   const flags = ["--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", ...apiServerFlags];
   const { api, child } = startApiServer(directory, storeUrl, port!, flags.join(" "));
   stage.defer(() => void child.kill("SIGKILL"));
-  const cluster = new Cluster(api);
+  const cluster = new Cluster(api, stage.use(new Components(directory, api)));
   const service = { apiVersion: "v1", kind: "Service", metadata: { ...inDefault, name: "kubernetes" } };
   await untilAnswered(
     `the API server has started; see ${directory}`,
@@ -165,11 +162,7 @@ export async function startCluster(
   );
   for (const definition of await Promise.all(definitions.map((one) => cluster.create(one))))
     await cluster.once(definition, ({ status }) => JSON.stringify(status).includes("InitialNamesAccepted"));
-  const manager = startControllerManager(
-    directory,
-    `--controllers=${controllers.join(",")} --kube-api-qps=500 --kube-api-burst=500 --service-account-private-key-file=server.key`,
-  );
-  stage.defer(() => void manager.kill("SIGKILL"));
+  await cluster.components.start(options);
   await cluster.once({ apiVersion: "v1", kind: "ServiceAccount", metadata: inDefault });
   return cluster;
 }

@@ -30,10 +30,9 @@ const ownedKind = customKind("owned");
 beforeAll(async () => {
   const { url } = await stage.own(startKeelson({ flags: ["--unsafe-no-fsync"] }));
   undelete = new Undelete(stage, url);
-  cluster = await startCluster(stage, url, [
-    definition(ownedKind),
-    ...cases.map(({ kind, scope }) => definition(kind, scope)),
-  ]);
+  cluster = await startCluster(stage, url, {
+    definitions: [definition(ownedKind), ...cases.map(({ kind, scope }) => definition(kind, scope))],
+  });
 });
 afterAll(() => stage.disposeAsync());
 

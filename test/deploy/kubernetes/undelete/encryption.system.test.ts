@@ -20,12 +20,13 @@ async function deleteNamespaces(stage: Stage, prefix: string, resources: readonl
   };
   const { url } = await stage.own(startKeelson({ flags: ["--unsafe-no-fsync"] }));
   const kind = customKind("kept");
-  const cluster = await startCluster(
-    stage,
-    url,
-    [definition(kind)],
-    [`--etcd-prefix=${prefix}`, `--encryption-provider-config=${fileWith(JSON.stringify(configuration))}`],
-  );
+  const cluster = await startCluster(stage, url, {
+    definitions: [definition(kind)],
+    apiServerFlags: [
+      `--etcd-prefix=${prefix}`,
+      `--encryption-provider-config=${fileWith(JSON.stringify(configuration))}`,
+    ],
+  });
   // Encryption hides the UID of a namespace, so only its contents can be found.
   const options = { ownsClusterRole: !resources.includes("namespaces") };
   const [recent, old] = await Promise.all(

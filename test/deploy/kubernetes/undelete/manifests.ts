@@ -11,6 +11,7 @@ export const kinds = {
   endpointSlice: { apiVersion: "discovery.k8s.io/v1", kind: "EndpointSlice" },
   job: { apiVersion: "batch/v1", kind: "Job" },
   namespace: { apiVersion: "v1", kind: "Namespace" },
+  node: { apiVersion: "v1", kind: "Node" },
   pod: { apiVersion: "v1", kind: "Pod" },
   replicaSet: { apiVersion: "apps/v1", kind: "ReplicaSet" },
   secret: { apiVersion: "v1", kind: "Secret" },
@@ -30,13 +31,22 @@ export const customKind = (group: string): Kind => ({
   kind: "Database",
 });
 
-export function definition(kind: Kind, scope = "Namespaced"): Manifest {
+/** Stores the version of `kind`. */
+export function definition(
+  kind: Kind,
+  scope = "Namespaced",
+  otherVersions: readonly string[] = [],
+): Manifest {
   const [group, name] = kind.apiVersion.split("/");
   const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
   const names = { kind: kind.kind, plural: pluralOf(kind) };
-  return manifest(kinds.definition, `${names.plural}.${group}`, {
-    spec: { group, scope, names, versions: [{ name, served: true, storage: true, schema }] },
-  });
+  const versions = [name, ...otherVersions].map((one) => ({
+    name: one,
+    served: true,
+    storage: one === name,
+    schema,
+  }));
+  return manifest(kinds.definition, `${names.plural}.${group}`, { spec: { group, scope, names, versions } });
 }
 
 export const podSpec = (image: string) => ({
@@ -45,12 +55,12 @@ export const podSpec = (image: string) => ({
   containers: [{ name: "main", image }],
 });
 
-export function deployment(path: string): Manifest {
+export function deployment(path: string, metadata: object = {}): Manifest {
   const labels = { app: "web" };
   const template = { metadata: { labels }, spec: podSpec("web:1") };
   // Without a kubelet, a rolling update would never finish.
   const spec = { replicas: 2, strategy: { type: "Recreate" }, selector: { matchLabels: labels }, template };
-  return manifest(kinds.deployment, path, { spec });
+  return manifest(kinds.deployment, path, { spec }, metadata);
 }
 
 /** Lower addresses are reserved for tests that request a specific one. */
@@ -61,6 +71,16 @@ export const service = (path: string, spec: object = {}): Manifest =>
   manifest(kinds.service, path, {
     spec: { clusterIP: `10.96.0.${++lastAddress}`, selector: { app: "web" }, ports: [{ port: 80 }], ...spec },
   });
+
+const [accessModes, size] = [["ReadWriteOnce"], { storage: "1Gi" }];
+
+export const volume = (name: string, storageClassName: string, spec: object = {}): Manifest =>
+  manifest(kinds.volume, name, {
+    spec: { accessModes, capacity: size, storageClassName, hostPath: { path: "/data" }, ...spec },
+  });
+
+export const claim = (path: string, storageClassName: string): Manifest =>
+  manifest(kinds.claim, path, { spec: { accessModes, resources: { requests: size }, storageClassName } });
 
 export const secret = (path: string, metadata: object = {}): Manifest =>
   manifest(kinds.secret, path, { stringData: { password: `of ${path}` } }, metadata);

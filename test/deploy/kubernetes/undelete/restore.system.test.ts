@@ -14,7 +14,7 @@ const object = (kind: string, name: string, metadata = {}) => ({
 test("restored dependents survive, although their keys sort far before those of their owners", async () => {
   await using stage = new Stage();
   const store = await stage.own(startKeelson({ flags: ["--unsafe-no-fsync"] }));
-  const cluster = await startCluster(stage, store.url, []);
+  const cluster = await startCluster(stage, store.url);
   const [owners, dependents]: [Resource[], Resource[]] = [[], []];
   for (let at = 0; at < 150; at++) {
     owners.push(await cluster.create(object("Secret", `owner-${at}`)));

@@ -27,7 +27,7 @@ test("the claims of a scale-down are listed, and the preview's advice brings the
   await using stage = new Stage();
   const store = await stage.own(startKeelson({ flags: ["--unsafe-no-fsync"] }));
   const undelete = new Undelete(stage, store.url);
-  const cluster = await startCluster(stage, store.url, []);
+  const cluster = await startCluster(stage, store.url);
   await cluster.create(statefulSet);
   const claims: Resource[] = [];
   for (const name of ["db-0", "db-1"]) {

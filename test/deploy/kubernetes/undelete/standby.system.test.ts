@@ -13,7 +13,7 @@ test("a namespace returns to etcd from a standby with the same UIDs, also after 
   await using stage = new Stage();
   const etcd = await stage.own(startEtcd());
   const kind = customKind("kept");
-  const cluster = await startCluster(stage, etcd.url, [definition(kind)]);
+  const cluster = await startCluster(stage, etcd.url, { definitions: [definition(kind)] });
   const standby = await startStandby(stage, etcd.url);
   await untilCaughtUp(standby);
   const backups = await startBackups(standby.url);
