@@ -179,6 +179,16 @@ test("a dependent of a workload that is not restored needs that workload in the 
   expect(await withheldBeside({ [deployment]: {} })).toEqual([]);
 });
 
+test("a dependent follows its owner even if that is an encrypted Secret", async () => {
+  const store = new TestStore();
+  const { target, batches } = watched(store);
+  await new WriteBack(target).write([
+    ...stepsFor(store, { [map]: { owner: secret, namesOwnerKind: true } }),
+    { key: Buffer.from(secret), value: Buffer.from("k8s:enc:aescbc:v1:key1:..."), base: 0n },
+  ]);
+  expect(batches).toEqual([[secret, map]]);
+});
+
 test("an existing Lease is left as it is, and a missing one is created", async () => {
   const [held, added, missing] = ["a", "b", "c"].map((name) => `/custom/leases/shop/${name}`) as [
     string,

@@ -45,8 +45,10 @@ export const mayBeClaimKey = (key: string): boolean => key.includes("/persistent
 export const claimKey = (prefix: string, namespace: string, name: string): string =>
   `${prefix}persistentvolumeclaims/${namespace}/${name}`;
 
-/** The resources of the built-in kinds that usually own other objects. */
+/** The resources of the built-in kinds that usually own other objects, or whose UID is often hidden by encryption. */
 const workloadResources = new Map([
+  ["v1 ConfigMap", "configmaps"],
+  ["v1 Secret", "secrets"],
   ["v1 Service", "services/specs"],
   ["v1 Pod", "pods"],
   ["apps/v1 Deployment", "deployments"],

@@ -3,7 +3,7 @@ import { hasController, isContainer, isPod } from "./deletion-rules";
 import { definitionKeysOf, folderOf, lastSegmentOf, namespaceKeysOf, serviceKeyOf } from "./key-paths";
 import { type Readability, readabilityByKey, readabilityByVersion } from "./readability";
 import { definitionType, namespaceType } from "./stored-object";
-import { type Described as DescribedVersion, shown } from "./write-rules";
+import { type Described as DescribedVersion, earlierOwnerAdvice, shown } from "./write-rules";
 
 export interface Described extends DescribedVersion {
   /** True for an owner or a container that is not part of the deletion. */
@@ -119,10 +119,6 @@ function isRecreatedByController({ key, object }: Described, around: Surrounding
   const serviceKey = serviceKeyOf(key);
   return serviceKey !== undefined && around.before(serviceKey)?.details?.hasSelector === true;
 }
-
-/** On scale-down, a StatefulSet adds an owner reference from a claim to its pod, so that the claim is garbage collected. */
-const earlierOwnerAdvice =
-  "specify a time before the owner reference was added, for example before a scale-down";
 
 /** The garbage collector deletes an object once all its owners are gone. An unknown owner may be an encrypted one. */
 function outcomeByOwners(item: Described, around: Surroundings): Outcome | undefined {

@@ -72,6 +72,10 @@ function isIntact(version: Described | undefined, uid: string | undefined): bool
   return object !== undefined && (object.isEncrypted || (object.uid === uid && !object.isTerminating));
 }
 
+/** On scale-down, a StatefulSet adds an owner reference from a claim to its pod, so that the claim is garbage collected. */
+export const earlierOwnerAdvice =
+  "specify a time before the owner reference was added, for example before a scale-down";
+
 /**
  * Says why the change must not be written. `stateOf` returns a needed key as it is after the writes. The garbage
  * collector deletes an object once all its owners are gone, and a volume with the reclaim policy `Delete` is erased
@@ -95,7 +99,9 @@ export function problemOf(
     return key === undefined || isIntact(stateOf(key), owner.uid) ? undefined : key;
   });
   if (lostOwners.length === 0 || lostOwners.includes(undefined)) return undefined;
-  return `Kubernetes would delete it, because its owner is missing or was replaced: ${shown(lostOwners[0]!)}`;
+  const advice =
+    mayBeClaimKey(change.key) && object!.owners[0]!.kind === "Pod" ? `; ${earlierOwnerAdvice}` : "";
+  return `Kubernetes would delete it, because its owner is missing or was replaced: ${shown(lostOwners[0]!)}${advice}`;
 }
 
 function lostClaimProblemOf(
