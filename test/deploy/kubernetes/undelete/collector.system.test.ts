@@ -1,6 +1,7 @@
 /**
  * The garbage collector remembers the UIDs of deleted owners, and watches each kind separately. So it may see a restored
- * dependent before its owner. These tests give it many chances to delete one again.
+ * dependent before its owner. These tests give it many chances to delete one again. They run one at a time, because each
+ * undelete stops the collector.
  */
 import { afterAll, beforeAll, test } from "bun:test";
 import { Stage } from "../../../compat/migration/support";
@@ -45,19 +46,16 @@ async function repeat(accident: Accident, count: number, delayMs = 0): Promise<v
 }
 
 for (const { scope, delayMs, count, rounds, kind } of cases)
-  test.concurrent(
-    `a definition keeps its dependents: scope ${scope}, ${count} per namespace, after ${delayMs} ms`,
-    async () => {
-      const accident = await definitionAccident(cluster, kind, namespaces, count);
-      const untilWatched = () =>
-        cluster.untilCollected(manifest(kind, scope === "Cluster" ? "any" : "default/any"));
-      const expectUndone = () => untilWatched().then(() => accident.expectUndone());
-      await untilWatched();
-      await repeat({ ...accident, expectUndone }, rounds, delayMs);
-    },
-  );
+  test(`a definition keeps its dependents: scope ${scope}, ${count} per namespace, after ${delayMs} ms`, async () => {
+    const accident = await definitionAccident(cluster, kind, namespaces, count);
+    const untilWatched = () =>
+      cluster.untilCollected(manifest(kind, scope === "Cluster" ? "any" : "default/any"));
+    const expectUndone = () => untilWatched().then(() => accident.expectUndone());
+    await untilWatched();
+    await repeat({ ...accident, expectUndone }, rounds, delayMs);
+  });
 
-test.concurrent("a cluster-scoped owner keeps its dependents in several namespaces", async () => {
+test("a cluster-scoped owner keeps its dependents in several namespaces", async () => {
   const owner = await cluster.create(manifest(kinds.clusterRole, "owner"));
   const objects = [owner];
   for (const namespace of namespaces)
@@ -73,7 +71,7 @@ test.concurrent("a cluster-scoped owner keeps its dependents in several namespac
   await repeat(accident, 20);
 });
 
-test.concurrent("a namespace keeps the objects that it owns, inside and outside of it", async () => {
+test("a namespace keeps the objects that it owns, inside and outside of it", async () => {
   const [namespace, account] = await createNamespace(cluster, "owner");
   const owned = [
     secret("owner/owned"),
@@ -92,7 +90,7 @@ test.concurrent("a namespace keeps the objects that it owns, inside and outside 
   await repeat(accident, 10);
 });
 
-test.concurrent("the owner of a definition keeps the dependents of its resources", async () => {
+test("the owner of a definition keeps the dependents of its resources", async () => {
   const owner = await cluster.create(manifest(kinds.clusterRole, "installer"));
   await cluster.patch(definition(ownedKind), { metadata: ownedBy(owner) });
   const objects = [owner, ...(await definitionAccident(cluster, ownedKind, namespaces)).objects];

@@ -42,7 +42,7 @@ async function deleteNamespaces(stage: Stage, prefix: string, resources: readonl
   await Bun.sleep(2_000);
   await Promise.all([recent!.happen(), old!.happen()]);
   const compact = () => untilArchived(url).then(() => compactAll(client));
-  return { undelete: new Undelete(stage, url), recent: recent!, old: old!, backups, before, compact };
+  return { client, undelete: new Undelete(stage, url), recent: recent!, old: old!, backups, before, compact };
 }
 
 async function namespaceCommandsOf(undelete: Undelete): Promise<string[]> {
@@ -52,21 +52,24 @@ async function namespaceCommandsOf(undelete: Undelete): Promise<string[]> {
 
 test("encrypted Secrets return with their namespace, under a prefix that is found automatically", async () => {
   await using stage = new Stage();
-  const { undelete, recent, old, backups, compact } = await deleteNamespaces(stage, "/tenants/a.example", [
-    "secrets",
-  ]);
+  const { client, undelete, recent, old, backups, compact } = await deleteNamespaces(
+    stage,
+    "/tenants/a.example",
+    ["secrets"],
+  );
   expect(await namespaceCommandsOf(undelete)).toEqual([
     "keelson undelete --namespace old",
     "keelson undelete --namespace recent",
   ]);
-  const { create, notes } = await undelete.undo(recent);
+  const { notes } = await undelete.undo(recent);
   expect(notes).toContainEqual(expect.stringContaining("encrypted 1 object"));
-  const keys = create.map(({ key }) => key!.replace("/tenants/a.example/", ""));
-  expect(keys.slice(-5, -2)).toEqual([
-    "secrets/recent/password",
-    "configmaps/recent/settings",
-    "namespaces/recent",
-  ]);
+  const [owner, dependent] = await Promise.all(
+    ["secrets/recent/password", "configmaps/recent/settings"].map(async (path) => {
+      const { kvs } = await client.call("range", { key: bytes(`/tenants/a.example/${path}`) });
+      return kvs[0]!.createRevision;
+    }),
+  );
+  expect(owner).toBeLessThanOrEqual(dependent!);
   await compact();
   expect((await undelete.undo(old)).source).toStartWith(backups);
 });

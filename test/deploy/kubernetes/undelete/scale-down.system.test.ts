@@ -43,10 +43,9 @@ test("the claims of a scale-down are listed, and the preview's advice brings the
 
   const prefix = "/registry/persistentvolumeclaims/default/";
   expect(await undelete.list()).toMatchObject([{ prefix, keys: 2 }]);
-  const { skipped, cautions, counts } = await undelete.preview(["--prefix", prefix]);
+  const { skipped, counts } = await undelete.preview(["--prefix", prefix]);
   expect(counts.leftOut).toBe(0);
-  // A claim is skipped if its pod still existed at the restored revision. Otherwise it gets a caution.
-  const advised = [...skipped, ...cautions].filter(({ text }) => text.includes("before a scale-down"));
+  const advised = skipped.filter(({ text }) => text.includes("before a scale-down"));
   expect(advised).toHaveLength(2);
 
   await undelete.run(["--prefix", prefix, `--to-revision=${scaled.metadata.resourceVersion}`]);
