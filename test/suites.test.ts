@@ -95,6 +95,7 @@ const subjectTests = {
   "Snapshots between members": "faults/catch-up",
   "Snapshots for users": "compat/snapshot-both-ways",
   Restore: "rest/restore",
+  "Writing restored keys": "deploy/kubernetes/undelete/pause.system",
   Undelete: "rest/undelete",
   Backups: "compat/backups",
   "Restore on an empty start": "faults/disaster",
