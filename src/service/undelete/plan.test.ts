@@ -203,7 +203,7 @@ test("a volume whose data Kubernetes would erase returns only after its claim", 
   const planOfVolume = async () => (await store.plan({ kind: "key", name: volume }))!;
   for (const unfit of [{ uid: "new" }, { isTerminating: true }]) {
     store.putObject(claim, unfit);
-    expect((await planOfVolume()).skipped[0]!.text).toContain("is being deleted or has been replaced");
+    expect((await planOfVolume()).skipped[0]!.text).toContain("was replaced or is being deleted");
   }
   store.putObject(claim);
   expect((await planOfVolume()).cautions[0]!.text).toContain("may already have erased the data");

@@ -53,8 +53,7 @@ export async function surroundingsOf(
     (object === undefined ? otherKeys : objectKeys).push(key);
     if (object !== undefined) before.set(key, item);
     if (object?.uid) byUid.set(object.uid, item);
-    const boundKey = details?.volumeKey ?? details?.neededClaimKey;
-    if (boundKey !== undefined) objectKeys.push(boundKey);
+    if (details?.volumeKey !== undefined) objectKeys.push(details.volumeKey);
     if (details?.addresses !== undefined) prefixesWithServices.add(object!.prefix);
     await pace();
   }

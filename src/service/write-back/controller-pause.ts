@@ -41,7 +41,7 @@ const durationMsOf = ({ leases }: PausePlan): number => Math.max(...leases.map((
 
 export const unpausedText = (controllers: string, reason: string): string =>
   `Keelson could not pause ${controllers}: ${reason}. ` +
-  "Running controllers may ignore or delete the objects. Restart them after the writes, and check that the objects still exist.";
+  "Running controllers may ignore or delete the objects. Unless they are stopped during the writes, restart them afterward, and check that the objects still exist.";
 
 /** Finds the Leases of the control planes that use these `--etcd-prefix` values. */
 export async function planPause(store: ReadableStore, prefixes: Iterable<string>): Promise<PausePlan> {

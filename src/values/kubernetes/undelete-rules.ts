@@ -86,24 +86,9 @@ function readabilityOf(item: Described, around: Surroundings): Readability {
   };
 }
 
-const neededClaimOf = ({ details }: Described, around: Surroundings): Described | undefined =>
-  details?.neededClaimKey === undefined ? undefined : around.before(details.neededClaimKey);
-
-/** Kubernetes erases a volume with the reclaim policy `Delete` once its claim is gone, so the volume needs that claim intact. */
-function claimProblemOf({ details }: Described, around: Surroundings): string | undefined {
-  const { neededClaimKey: key, claimUid } = details ?? {};
-  if (key === undefined) return undefined;
-  const claim = (around.outcomeOf(key) === "create" ? around.before(key) : around.now(key))?.object;
-  const danger = `Kubernetes would erase the volume, because its claim ${shown(key)}`;
-  if (claim === undefined) return `${danger} does not exist; undelete that first`;
-  const isOwnClaim = claim.isEncrypted || claim.uid === claimUid;
-  if (isOwnClaim && !claim.isTerminating) return undefined;
-  return `${danger} is being deleted or has been replaced; once that one is gone, undelete the original claim from a point before its deletion`;
-}
-
 /** The keys whose outcome must be decided before that of `item`. */
 export function parentsOf(item: Described, around: Surroundings): Described[] {
-  const others = [namespaceOf, definitionOf, neededClaimOf].map((parentOf) => parentOf(item, around));
+  const others = [namespaceOf, definitionOf].map((parentOf) => parentOf(item, around));
   return [...ownersOf(item, around), ...others].filter((one) => one !== undefined);
 }
 
@@ -152,7 +137,7 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
       kind: "skipped",
       reason: `its namespace ${shown(lastSegmentOf(namespace.key))} does not exist; undelete or recreate the namespace first`,
     };
-  const skipReason = readabilityOf(item, around).skipReason ?? claimProblemOf(item, around);
+  const { skipReason } = readabilityOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
   for (const address of details?.addresses ?? []) {
     const holder = around.serviceWith(object!.prefix, address);

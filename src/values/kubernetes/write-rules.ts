@@ -93,7 +93,7 @@ export function problemOf(
   }
   const { object, details: { neededClaimKey, claimUid } = {} } = change.after ?? {};
   if (neededClaimKey !== undefined && !isIntact(stateOf(neededClaimKey), claimUid))
-    return `Kubernetes would erase the volume, because its claim is missing or was replaced; restore the claim first: ${shown(neededClaimKey)}`;
+    return `Kubernetes would erase the volume, because its claim is missing, was replaced or is being deleted; restore the claim first: ${shown(neededClaimKey)}`;
   const lostOwners = (object?.owners ?? []).map((owner) => {
     const key = ownerKeyOf(owner, object!, keys);
     return key === undefined || isIntact(stateOf(key), owner.uid) ? undefined : key;
