@@ -175,6 +175,10 @@ const samples: Readonly<Record<string, readonly [request: Body, response: Body]>
     json({ id: "00000000000000a1", stage: true }),
     json({ stagedBytes: 1, isStaged: true, coordinates: false, keepsAside: false, firstLoggedIndex: 1 }),
   ],
+  "restore-writes": [
+    json("00000000000000a1-1-1"),
+    json({ writes: { words: [[3, 5]], first: 96, isIncomplete: false, isRunning: false, resetIndex: 0 } }),
+  ],
   "rotate-data-key": [text("{}"), json(["ab"])],
   "short-of-room": [none, none],
   snapshots: [json({ ask: "read", name: "s", offset: 0, length: 2 }), raw("00ff")],

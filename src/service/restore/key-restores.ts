@@ -47,7 +47,7 @@ const WritesShape = Type.Object({
   isRunning: Type.Boolean(),
   resetIndex: Type.Integer(),
 });
-const writesMethod = peerMethod(
+export const writesMethod = peerMethod(
   "restore-writes",
   json(Type.String()),
   json(Type.Object({ writes: Type.Optional(WritesShape) })),
