@@ -29,7 +29,7 @@ function afterDeletion(objects: Record<string, ObjectFields | string>): TestStor
   return store;
 }
 
-test("owners come first, and encrypted objects last", async () => {
+test("owners come first, then encrypted objects, then the namespace, and last what it owns", async () => {
   const [role, secret, owned] = [
     "/registry/clusterroles/shop",
     inShop("secrets"),
@@ -45,13 +45,13 @@ test("owners come first, and encrypted objects last", async () => {
     [deployment]: {},
   });
   expect((await store.plan(shop))!.order).toEqual([
-    namespace,
-    role,
-    owned,
     deployment,
     replicaSet,
     child,
     secret,
+    namespace,
+    role,
+    owned,
   ]);
 });
 

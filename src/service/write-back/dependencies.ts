@@ -5,6 +5,7 @@ import { mayBeClaimKey } from "../../values/kubernetes/key-paths";
 import {
   describe,
   type Described,
+  jointPhaseOf,
   neededKeysOf,
   needsPause,
   type ObjectChange,
@@ -127,12 +128,12 @@ export class Dependencies {
   async familiesByPhase(): Promise<(Family[] | undefined)[]> {
     const byPhase: (Family[] | undefined)[] = [];
     for (const family of await this.#families()) {
-      let phase = Infinity;
+      const own = new Set<number>();
       for (const { changes } of family) {
-        phase = Math.min(phase, phaseOf(changes[0]!));
+        own.add(phaseOf(changes[0]!));
         await this.#pace();
       }
-      (byPhase[phase] ??= []).push(family);
+      (byPhase[jointPhaseOf(own)] ??= []).push(family);
     }
     return byPhase;
   }

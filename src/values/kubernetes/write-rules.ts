@@ -142,6 +142,11 @@ export function phaseOf({ key, after }: ObjectChange): number {
   return isEncrypted ? phases.encrypted : phases.readable;
 }
 
+/** The phase of objects that are written together. What a namespace owns waits for it. */
+export function jointPhaseOf(own: ReadonlySet<number>): number {
+  return own.has(phases.namespaces) && !own.has(phases.definitions) ? phases.namespaces : Math.min(...own);
+}
+
 /** The kinds that controllers remember or that have dependents. They are recognized by key, which is never encrypted. */
 const rememberedKey = new RegExp(
   "/(?:namespaces|minions|persistentvolumes)/[^/]+$|" +

@@ -63,13 +63,14 @@ test("encrypted Secrets return with their namespace, under a prefix that is foun
   ]);
   const { notes } = await undelete.undo(recent);
   expect(notes).toContainEqual(expect.stringContaining("encrypted 1 object"));
-  const [owner, dependent] = await Promise.all(
-    ["secrets/recent/password", "configmaps/recent/settings"].map(async (path) => {
+  const [owner, dependent, namespace] = await Promise.all(
+    ["secrets/recent/password", "configmaps/recent/settings", "namespaces/recent"].map(async (path) => {
       const { kvs } = await client.call("range", { key: bytes(`/tenants/a.example/${path}`) });
       return kvs[0]!.createRevision;
     }),
   );
   expect(owner).toBeLessThanOrEqual(dependent!);
+  expect(dependent).toBeLessThan(namespace!);
   await compact();
   expect((await undelete.undo(old)).source).toStartWith(backups);
 });
