@@ -1,7 +1,9 @@
 import { heapStats } from "bun:jsc";
 import { expect, test } from "bun:test";
+import { slowTest } from "../../test/tools/slow-test";
 import { PlainCall } from "../api/plain-call";
 import { emptyBytes } from "../base/bytes";
+import { objectJson } from "../service/undelete/test-support";
 import { planImport } from "./import-plan";
 import type { ServiceAccess } from "./store";
 
@@ -46,4 +48,16 @@ test("a missing key that the user may not read is refused", async () => {
   await expect(planImport(access, Buffer.from("a=1\nb=1\nc=1\n"), options)).rejects.toThrow(
     "permission denied",
   );
+});
+
+slowTest("an import of more objects than its memory allows is refused", async () => {
+  const entry = (at: number) => {
+    const key = `/registry/configmaps/shop/n${at}`;
+    return JSON.stringify({ key, value: objectJson(key) });
+  };
+  const plan = planImport(emptyStore(), Buffer.from(lines(50_001, entry)), {
+    ...options,
+    name: "keys.ndjson",
+  });
+  await expect(plan).rejects.toThrow("limited to 50,000 Kubernetes objects");
 });

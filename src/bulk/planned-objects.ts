@@ -1,5 +1,7 @@
 /** The Kubernetes objects among the keys of a plan. Only a plan that has some is subject to their rules. */
+import { Problem } from "../api/http/problem";
 import { toBinaryString } from "../base/bytes";
+import { countOf } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import type { Write, WriteList } from "../service/kv/batches";
 import { mayBeObjectKey } from "../service/write-back/dependencies";
@@ -11,6 +13,8 @@ import { storedObjectOf } from "../values/kubernetes/stored-object";
 import { PackedWrites } from "./packed-writes";
 import type { ServiceAccess } from "./store";
 
+/** Each object takes about a kilobyte while it is written, which must fit into the memory of its request. */
+const objectsMax = 50_000;
 /** Past this, further owners are checked only if they are workloads, whose keys can be derived. */
 const unwrittenBytesMax = 16 * 1024 * 1024;
 
@@ -43,18 +47,26 @@ const isObject = (key: Uint8Array | undefined, value: Uint8Array | undefined): b
 
 export class FoundObjects {
   readonly #unwritten = new PackedWrites();
-  #isAnyWritten = false;
+  #written = 0;
 
   add({ key, value, source }: Omit<Write, "base">, current: KeyValue | undefined, isWritten: boolean): void {
-    if (isWritten)
-      this.#isAnyWritten ||=
-        isObject(key, value) || isObject(key, current?.value) || isObject(source?.key, value);
-    else if (this.#unwritten.bytes < unwrittenBytesMax && isObject(key, value))
-      this.#unwritten.push({ key, value, base: 0n });
+    if (!isWritten) {
+      const isKept = this.#unwritten.length < objectsMax && this.#unwritten.bytes < unwrittenBytesMax;
+      if (isKept && isObject(key, value)) this.#unwritten.push({ key, value, base: 0n });
+    } else if (isObject(key, value) || isObject(key, current?.value) || isObject(source?.key, value))
+      this.#written++;
+    if (this.#written > objectsMax)
+      throw new Problem(
+        "too-large",
+        `This operation is limited to ${countOf(objectsMax)} Kubernetes objects.`,
+        {
+          fix: "Split it into smaller parts, such as one per namespace.",
+        },
+      );
   }
 
   async planned({ services, call }: ServiceAccess, writes: WriteList): Promise<PlannedObjects | undefined> {
-    if (!this.#isAnyWritten) return undefined;
+    if (this.#written === 0) return undefined;
     const run = new WriteBack(services.browser.storeOf(call), { checkpoint: () => requireActive(call) });
     return { forecast: await run.forecast(stepsOf(writes, this.#unwritten)), unwritten: this.#unwritten };
   }

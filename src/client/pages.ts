@@ -1,6 +1,7 @@
 /** Reads a range of any size in pages. */
 import type { RangeResponse } from "../proto/gen/etcd/rpc_pb";
 import type { CallOptions, GrpcClient } from "./grpc-client";
+import { withinRate } from "./within-rate";
 
 const pageBytes = 4 * 1024 ** 2;
 const firstPageKeys = 64;
@@ -14,7 +15,8 @@ export async function* pagesOf(
 ): AsyncGenerator<RangeResponse> {
   let { key, revision = 0n } = range;
   for (let keys = firstPageKeys; ;) {
-    const page = await client.call("range", { ...range, key, revision, limit: BigInt(keys) }, options);
+    const request = { ...range, key, revision, limit: BigInt(keys) };
+    const page = await withinRate(() => client.call("range", request, options));
     yield page;
     if (!page.more) return;
     revision ||= page.header!.revision;

@@ -2,7 +2,8 @@
 import { fromBinaryString } from "../base/bytes";
 import { type RequestOf, type ResponseOf, wasRefused } from "../client/grpc-client";
 import type { RangeResponse, TxnRequest } from "../proto/gen/etcd/rpc_pb";
-import { inBatches, withinRate } from "../service/kv/batches";
+import { withinRate } from "../client/within-rate";
+import { inBatches } from "../service/kv/batches";
 import type { Current, Store } from "../service/write-back/store";
 
 export interface Server {
@@ -29,9 +30,12 @@ export class RemoteStore implements Store {
   }
 
   /** Using a lease requires access to the keys that are attached to it. */
-  async hasLease(ID: bigint): Promise<boolean> {
+  async hasLease(ID: bigint, evenIfForbidden = false): Promise<boolean> {
     try {
-      return (await withinRate(() => this.server.call("leaseTimeToLive", { ID, keys: true }))).TTL >= 0n;
+      return (
+        (await withinRate(() => this.server.call("leaseTimeToLive", { ID, keys: !evenIfForbidden }))).TTL >=
+        0n
+      );
     } catch (error) {
       if (wasRefused(error, "permissionDenied")) return false;
       throw error;

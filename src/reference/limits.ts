@@ -91,6 +91,10 @@ function sections(): Record<string, readonly Row[]> {
         "Idle time of the preview of an interrupted run",
         limit("service/restore/previews.ts", "unfinishedMsMax"),
       ],
+      [
+        "Kubernetes objects per import, or per copy or undo in REST",
+        limit("bulk/planned-objects.ts", "objectsMax"),
+      ],
       ["Keys per undelete", limit("service/undelete/selection.ts", "selectedKeysMax")],
       ["Searchable audit entries of each kind per member", limit("service/audit/audit-log.ts", "keptMax")],
       ["Characters in a cluster name", limit("base/domain/cluster-label.ts", "labelNameLengthMax")],

@@ -61,6 +61,7 @@ async function deleteAnotherKey(): Promise<void> {
 
 async function compact(): Promise<void> {
   await ask("PUT", "/kv/later", "v");
+  await ask("DELETE", "/kv/later");
   expect((await ask("POST", "/maintenance/compact", {})).status).toBeLessThan(300);
 }
 
@@ -71,9 +72,7 @@ test.each([
 ])("an interrupted run is finished from its preview after a compaction: %s", async (line, printed) => {
   const revision = await startWithAccident();
   const command = await interrupted(`${line.replace("REVISION", revision)} --yes`);
-  expect(command).toBe(
-    `keelson ${printed.replace("REVISION", revision)} --yes --endpoints ${members[0]!.url}`,
-  );
+  expect(command).toBe(`keelson ${printed.replace("REVISION", revision)} --endpoints ${members[0]!.url}`);
   await deleteAnotherKey();
   await compact();
   // Neither these previews nor a run that writes nothing may close the kept one.
@@ -82,11 +81,25 @@ test.each([
     await until("it is open", async () => (await previews())[0]!.state === "open");
   }
   expect(await runPrinted(`${command} --dry-run`)).toMatchObject({ code: 0 });
-  expect(await runPrinted(command.replace(" --yes", ""))).toMatchObject({ code: 2 });
+  expect(await runPrinted(command)).toMatchObject({ code: 2 });
 
-  expect(await runPrinted(command)).toMatchObject({ code: 0 });
+  expect(await runPrinted(`${command} --yes`)).toMatchObject({ code: 0 });
   expect(await countOf("app/")).toBe(keyCount);
   expect((await previews()).filter(({ unfinished }) => unfinished)).toEqual([]);
+});
+
+test("finishing a restore keeps what clients wrote since it began, and can be undone after a compaction", async () => {
+  const revision = await startWithAccident();
+  const command = await interrupted(`restore --to ${revision} --prefix app/ --yes`);
+  for (const key of ["app/0", "app/new"]) await ask("PUT", `/kv/${key}`, "client");
+  await compact();
+  const { code, out } = await runPrinted(`${command} --yes`);
+  expect([code, out]).toEqual([3, expect.stringContaining("2 of these keys (modified by another client")]);
+  const undo = out.match(/keelson restore --undo \S+/)![0];
+  expect(await runPrinted(`${undo} --yes --endpoints ${members[0]!.url}`)).toMatchObject({ code: 0 });
+  for (const key of ["app/0", "app/new"])
+    expect(at((await ask("GET", `/kv/${key}`)).json, "value")).toBe("client");
+  expect(await countOf("app/")).toBe(64 + 1);
 });
 
 test("the preview is found on another member, and no member undoes a later deletion instead", async () => {
@@ -152,7 +165,7 @@ test("after a second accident, the user must choose between the deletions", asyn
     code: 1,
     error: expect.stringMatching(/is unfinished, but keys such as app\/\d+ .* add --to-revision/),
   });
-  expect(await runPrinted(command)).toMatchObject({ code: 0 });
+  expect(await runPrinted(`${command} --yes`)).toMatchObject({ code: 0 });
 });
 
 test("the printed command has no passwords, and quotes its key", async () => {
@@ -164,6 +177,6 @@ test("the printed command has no passwords, and quotes its key", async () => {
   const connection = `--endpoints ${members[0]!.url} --user root`;
   for (const login of [":secret", " --password secret"]) {
     const { error } = await runPrinted(`keelson undelete -y ${connection}${login} -- '-my key'`);
-    expect(error).toEndWith(`  keelson undelete --to-revision 2 --yes ${connection} -- '-my key'\n`);
+    expect(error).toEndWith(`  keelson undelete --to-revision 2 ${connection} -- '-my key'\n`);
   }
 });

@@ -268,3 +268,26 @@ test.each(["--prefix", "--only-key"])("restore %s accepts bytes that are not UTF
   const printed = await run(`restore --to-revision ${revision + 1} --only-key ${prefix}\udcff --print-value`);
   expect(printed).toMatchObject({ code: 0, out: "new" });
 });
+
+test("the comparison of ctl restore completes under a limit on the request rate", async () => {
+  await Promise.all(Array.from({ length: 400 }, (_, number) => put(`k${number}`, "1")));
+  const { revision } = await mark();
+  await store.ask("DELETE", `/keys?prefix=${prefix}`);
+  await ok(`quota set --prefix ${prefix} --requests-per-second 2`);
+  expect(await run(`ctl diff --rev ${revision} --keys-only ${prefix}`)).toMatchObject({ code: 0 });
+});
+
+test("a key is not restored without a lease that still exists, but that the user may not use", async () => {
+  const own = await RestHarness.start();
+  await using _ = { [Symbol.asyncDispose]: () => own.stop() };
+  const ctl = (line: string) => runCommand(own.url, ["ctl", ...line.split(" ")]);
+  const lease = at((await own.ask("POST", "/leases", { body: { ttl: 900 } })).json, "id");
+  for (const key of ["secret", "app/a"]) await own.ask("PUT", `/kv/${key}?lease=${lease}`, { body: "1" });
+  const { revision } = own.server.member.state;
+  const setup = `del app/a,role add app,role grant-permission app --prefix readwrite app/,user add app:pw,user grant-role app app,user add root:pw,auth enable`;
+  for (const line of setup.split(",")) expect(await ctl(line)).toMatchObject({ code: 0 });
+  expect(await ctl(`restore app/a --rev ${revision} --user app:pw`)).toMatchObject({
+    code: 1,
+    error: expect.stringContaining("permission denied"),
+  });
+});

@@ -134,7 +134,7 @@ test("a run that fails says how to finish it", async () => {
     for (const point of ["", ` --to-time ${time}`])
       expect(await keelson(`undelete app/a --yes${point}`)).toMatchObject({
         code: 1,
-        error: expect.stringContaining("run:\n  keelson undelete app/a --to-revision 2 --yes --endpoints "),
+        error: expect.stringContaining("run:\n  keelson undelete app/a --to-revision 2 --endpoints "),
       });
   }
   await ok("undelete app/a --yes --to-revision 2");

@@ -3,6 +3,7 @@ import { toBinaryString } from "../../base/bytes";
 import { plural } from "../../base/text/format";
 import { wasRefused } from "../../client/grpc-client";
 import { pagesOf } from "../../client/pages";
+import { withinRate } from "../../client/within-rate";
 import { inBatches, singleWrites, type Write } from "../../service/kv/batches";
 import { WriteBack } from "../../service/write-back/write-back";
 import { isSame } from "../../service/write-back/revert";
@@ -126,7 +127,7 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
       yield* page;
     }
   }
-  const total = Number((await session.call("range", { ...range, countOnly: true })).count);
+  const total = Number((await withinRate(() => session.call("range", { ...range, countOnly: true }))).count);
   if (verb === "rename" && isPrefix && total > 0)
     await checkProtection(session, rangeOf({ name: from, isPrefix }), writes());
   if (total > 1 || line.isOn("dry-run")) await checkQuotas(session, verb, from, to);

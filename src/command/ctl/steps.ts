@@ -2,7 +2,8 @@
 import { refusals, StoreError } from "../../base/errors";
 import { countOf, plural } from "../../base/text/format";
 import { unchanged } from "../../bulk/store";
-import { type Many, protectedAmong, withinRate, type Write } from "../../service/kv/batches";
+import { withinRate } from "../../client/within-rate";
+import { type Many, protectedAmong, type Write } from "../../service/kv/batches";
 import type { Store } from "../../service/write-back/store";
 import { objectWarnings, type Tally } from "../../service/write-back/tally";
 import type { Step } from "../../service/write-back/step";

@@ -5,8 +5,11 @@ import { bytesOf } from "../framework/byte-text";
 import type { CommandLine } from "../framework/command-line";
 import type { Flag } from "../framework/flag";
 
-/** The flags that can select other keys in the next run, as `--to-time "5 min ago"` does. */
-const pointFlags = new Set(["to", "to-time", "to-revision", "latest", "since"]);
+/**
+ * Most of these can select other keys in the next run, as `--to-time "5 min ago"` does. Without `--yes`, the user sees
+ * what has changed if the preview is gone by then.
+ */
+const omittedFlags = new Set(["to", "to-time", "to-revision", "latest", "since", "yes"]);
 
 /**
  * Repeats the command line without its passwords, and with `exact` in place of its point in time. `exact` must be
@@ -14,7 +17,7 @@ const pointFlags = new Set(["to", "to-time", "to-revision", "latest", "since"]);
  */
 export function finishCommandOf(name: string, line: CommandLine, exact: readonly string[]): string {
   const flags = [...line.flags]
-    .filter(([flagName]) => !pointFlags.has(flagName))
+    .filter(([flagName]) => !omittedFlags.has(flagName))
     .flatMap(([flagName, flag]) => line.all(flagName).flatMap((text) => wordsOf(flagName, flag, text)));
   const keys = line.arguments.map(quoted);
   const words = line.arguments.some((key) => key.startsWith("-"))

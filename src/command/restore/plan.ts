@@ -159,6 +159,7 @@ export function skipsOf(
 ): { count: number; first: ForecastJson["firstExpired"]; reason: string }[] {
   const groups = [
     [forecast.expired, forecast.firstExpired, "lease expired"],
+    [forecast.modified, forecast.firstModified, "modified by another client meanwhile"],
     [forecast.locks, forecast.firstLocks, "possibly locks"],
     [forecast.withheld, forecast.firstWithheld, "unsafe for Kubernetes; see below"],
     [forecast.live, forecast.firstLive, "Leases and events of Kubernetes"],

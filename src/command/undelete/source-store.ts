@@ -12,7 +12,7 @@ import {
 import { pagesOf } from "../../client/pages";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
-import { withinRate } from "../../service/kv/batches";
+import { withinRate } from "../../client/within-rate";
 import type { Version } from "../../service/undelete/key-source";
 import type { Present } from "../../service/undelete/surroundings";
 import { growthBytesOf } from "../../service/write-back/quota-space";

@@ -5,14 +5,13 @@
 import { create } from "@bufbuild/protobuf";
 import { pacer } from "../../api/pacer";
 import { toBinaryString } from "../../base/bytes";
-import { messageOf, type RefusalName, refusals } from "../../base/errors";
+import { messageOf } from "../../base/errors";
+import { isRefused } from "../../client/within-rate";
 import { Compare_CompareTarget, type TxnRequest, TxnRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 
 /** Limits for one transaction, within the defaults of --max-txn-ops and --max-request-bytes. */
 export const batchKeysMax = 64;
 export const batchBytesMax = 512 * 1024;
-/** A longer wait is split up, so that a canceled job ends soon. */
-const waitMsMax = 1_000;
 
 export interface Write {
   readonly key: Uint8Array;
@@ -66,26 +65,9 @@ export function sizeOf({ key, value, source }: Omit<Write, "base">): number {
 export const sizeOfAll = (writes: Iterable<Omit<Write, "base">>): number =>
   Iterator.from(writes).reduce((sum, write) => sum + sizeOf(write), 0);
 
-export function isRefused(error: unknown, name: RefusalName): boolean {
-  return messageOf(error).startsWith(refusals[name].text);
-}
-
 /** Far above the request limit, gRPC rejects the message before the store sees it. */
 export function isTooLarge(error: unknown): boolean {
   return isRefused(error, "requestTooLarge") || messageOf(error).includes("message larger than max");
-}
-
-/** Repeats a request that a rate limit rejects, so that the limit slows the work down instead of failing it halfway. */
-export async function withinRate<Result>(request: () => Promise<Result>): Promise<Result> {
-  for (;;) {
-    try {
-      return await request();
-    } catch (error) {
-      const wait = isRefused(error, "quotaExceeded") && /; retry in (\d+) ms$/.exec(messageOf(error));
-      if (!wait) throw error;
-      await Bun.sleep(Math.min(Number(wait[1]), waitMsMax));
-    }
-  }
 }
 
 /** Divides the items into batches. The limits may be lowered meanwhile. */

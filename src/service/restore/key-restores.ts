@@ -30,6 +30,8 @@ class OwnWrites {
     /** Identifies the preview and the keys that are restored from it. */
     readonly order: string,
     readonly resetIndex: number,
+    /** As in `CopyOrder`. */
+    readonly seenRevision: Revision,
   ) {}
 
   readonly add: OnCommit = (committed) => {
@@ -71,12 +73,27 @@ export class KeyRestores {
     this.#relay.answer(writesMethod, (id) => this.#localWrites(id));
   }
 
-  /** Calls `start`, and records the writes of its job. If that finishes an interrupted restore, one undo covers both. */
-  track<Job extends JobView>(order: string, start: (onCommit: OnCommit) => Job): Job {
-    const interrupted = this.#byId
-      .values()
-      .find((one) => one.order === order && this.jobs.get(one.job)?.error !== undefined);
-    const writes = interrupted ?? new OwnWrites(order, this.member.state.resetIndex);
+  /** The latest restore of these keys from this preview, if it has failed or was canceled. */
+  #interruptedOf(order: string): OwnWrites | undefined {
+    const latest = [...this.#byId.values()].findLast((one) => one.order === order);
+    return latest && this.jobs.get(latest.job)?.error !== undefined ? latest : undefined;
+  }
+
+  /** The job that finishes an interrupted restore must skip what was written since the first comparison. */
+  seenRevisionOf(order: string): Revision {
+    return this.#interruptedOf(order)?.seenRevision ?? Infinity;
+  }
+
+  /**
+   * Calls `start`, and records the writes of its job. If that finishes an interrupted restore, one undo covers both,
+   * unless the earlier writes can no longer be undone.
+   */
+  track<Job extends JobView>(order: string, seenRevision: Revision, start: (onCommit: OnCommit) => Job): Job {
+    const { compactedRevision, resetIndex } = this.member.state;
+    const interrupted = this.#interruptedOf(order);
+    const isUndoable =
+      interrupted !== undefined && (interrupted.first === 0 || interrupted.first > compactedRevision);
+    const writes = isUndoable ? interrupted : new OwnWrites(order, resetIndex, seenRevision);
     const job = start(writes.add);
     writes.job = job.id;
     remember(this.#byId, rememberedMax, job.id, writes);

@@ -109,6 +109,8 @@ interface Held {
   readonly snapshot: OpenedSnapshot;
   /** `StateMachine.resetIndex` when the preview was opened. */
   readonly resetIndex: number;
+  /** The revision of the store at that time. */
+  readonly openedAt: number;
   usedAtMs: number;
   /** The number of jobs and requests that are using the preview. */
   users: number;
@@ -142,6 +144,8 @@ export function countsQuery(prefix: string): LevelQuery {
   return { prefix, delimiter: "", from: "", onlyDiffering: false, rowsMax: 0 };
 }
 
+const orderNameOf = (id: string, { kind, name }: CopyWish): string => `${id} ${kind} ${name}`;
+
 const failedPrecondition = (text: string): StoreError => new StoreError(GrpcCode.failedPrecondition, text);
 
 export class Previews {
@@ -157,10 +161,14 @@ export class Previews {
 
   /** Lists this member's previews, newest first. */
   list(): Preview[] {
-    const { resetIndex } = this.parts.member.state;
-    // After a reset, the revisions are those of another history, so no run can be continued.
+    const { member, restores } = this.parts;
+    const replacedAt =
+      restores.list().find(({ done }) => done.index > member.state.resetIndex)?.done.revision ?? 0;
+    // No run can be continued after the store was reset or replaced.
+    const isCurrent = (held: Held) =>
+      held.resetIndex === member.state.resetIndex && held.openedAt >= replacedAt;
     return Array.from(this.#held.values(), (held) =>
-      held.resetIndex === resetIndex ? held.preview : { ...held.preview, unfinished: undefined },
+      isCurrent(held) ? held.preview : { ...held.preview, unfinished: undefined },
     ).toReversed();
   }
 
@@ -269,7 +277,14 @@ export class Previews {
         ? new OpenedHistory(path, member, origin)
         : new OpenedSnapshot(path, member.storage.encryption.keys);
     const preview: Preview = { id, source, origin, job: job.id, ...(requiresAuth && { keepsAuth: true }) };
-    const held = { preview, snapshot, resetIndex: member.state.resetIndex, usedAtMs: 0, users: 1 };
+    const held = {
+      preview,
+      snapshot,
+      resetIndex: member.state.resetIndex,
+      openedAt: member.state.revision,
+      usedAtMs: 0,
+      users: 1,
+    };
     this.#held.set(id, held);
     begun.resolve(held);
     void this.#closeWhenUnused(held);
@@ -438,7 +453,9 @@ export class Previews {
     const readOnly = readOnlyRefusalOf(member, "keys");
     if (readOnly !== undefined) throw refuse(readOnly);
     const held = this.#ready(id, wish.name);
-    const order = { ...wish, seenRevision: Math.min(seenRevision ?? Infinity, member.state.revision) };
+    const name = orderNameOf(id, wish);
+    const seen = Math.min(seenRevision ?? Infinity, member.state.revision, keyRestores.seenRevisionOf(name));
+    const order = { ...wish, seenRevision: seen };
     const rejection = await this.#protectionProblem(id, order, call);
     if (rejection !== undefined) throw failedPrecondition(rejection);
     // The copy detects a changed key by a mod revision above `seenRevision`. That fails if the whole store was restored
@@ -450,7 +467,7 @@ export class Previews {
       );
     if (restores.list().some(({ done }) => done.index > resetIndex && done.revision > order.seenRevision))
       throw failedPrecondition("the store was replaced after the comparison; compare again");
-    return keyRestores.track(`${id} ${order.kind} ${order.name}`, (onCommit) =>
+    return keyRestores.track(name, seen, (onCommit) =>
       this.startWriting(id, "copy back", call, (job) =>
         this.#use(held, async (snapshot): Promise<CopyResult> => {
           const { changed, deleted, added } = (await this.level(id, countsQuery(order.name))).counts;
@@ -469,11 +486,12 @@ export class Previews {
   async forecast(id: string, wish: CopyWish, call: Call): Promise<Forecast> {
     // This also creates the index of differing keys.
     const { revision, counts } = await this.level(id, countsQuery(wish.name));
-    const tally = await this.#tallyOf(id, wish, call);
+    const seenRevision = this.parts.keyRestores.seenRevisionOf(orderNameOf(id, wish));
+    const tally = await this.#tallyOf(id, { ...wish, seenRevision }, call);
     return { revision, counts, tally, rejection: await this.#rejectionOf(id, wish, call) };
   }
 
-  #tallyOf(id: string, wish: CopyWish, call: Call): Promise<Tally> {
+  #tallyOf(id: string, wish: CopyOrder, call: Call): Promise<Tally> {
     const store = restoredStore(this.parts.member, call);
     const run = new WriteBack(store, { checkpoint: () => requireActive(call), reread: () => [] });
     return this.#use(this.#ready(id), (snapshot) => run.forecast(planCopy(snapshot, wish, store)));

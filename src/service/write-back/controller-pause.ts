@@ -12,7 +12,8 @@ import {
   withHolder,
 } from "../../values/kubernetes/leader-lease";
 import { shown } from "../../values/kubernetes/write-rules";
-import { isRefused, txnOf, withinRate } from "../kv/batches";
+import { isRefused, withinRate } from "../../client/within-rate";
+import { txnOf } from "../kv/batches";
 import type { Commit, Current, ReadableStore, Store } from "./store";
 
 const holderStart = "keelson-restore-";

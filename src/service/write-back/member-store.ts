@@ -46,9 +46,9 @@ export function memberStore(
       }
       return versions;
     },
-    hasLease: (id) =>
+    hasLease: (id, evenIfForbidden = false) =>
       member.state.leases.info(id) !== undefined &&
-      member.state.refusalOfLease(caller, id, "write") === undefined,
+      (evenIfForbidden || member.state.refusalOfLease(caller, id, "write") === undefined),
     async commit(value) {
       const author = { caller, remote, isRestore, isBounded: true };
       const { response, revision } = await member.write({ case: "txn", value }, "txn", author);

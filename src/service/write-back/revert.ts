@@ -81,7 +81,8 @@ export async function* planRevert(
     if (mayBeLock(name, old?.lease, now?.lease)) return skip("lock");
     if (isChanged) return { ...step, skip: "modified" };
     const lease = old?.lease ?? 0n;
-    if (await leases.getOrInsertComputed(lease, (id) => store.hasLease(id))) return { ...step, lease };
+    if (await leases.getOrInsertComputed(lease, (id) => store.hasLease(id, isAlone)))
+      return { ...step, lease };
     return isAlone ? { ...step, dropsLease: true } : skip("expired");
   }
   const sizeOf = ({ key, old }: Change): number => key.length + (old?.value.length ?? 0);

@@ -3,18 +3,17 @@ import { pacer } from "../../api/pacer";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
 import { StoreError } from "../../base/errors";
 import { isLease, phases } from "../../values/kubernetes/write-rules";
+import { isRefused, withinRate } from "../../client/within-rate";
 import {
   batchBytesMax,
   batchesOf,
   batchKeysMax,
   inBatches,
-  isRefused,
   isTooLarge,
   type Many,
   singleWrites,
   sizeOf,
   txnOf,
-  withinRate,
   type Write,
 } from "../kv/batches";
 import { ControllerPause, pauseNotesOf, type PausePlan, planPause } from "./controller-pause";

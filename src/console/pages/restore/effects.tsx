@@ -38,7 +38,7 @@ export function Effects(props: {
     ["Delete", of.deleted],
     ["Keep", of.kept],
     ["Skip", of.expired],
-    ["Skip", of.modified, "Being modified by another client"],
+    ["Skip", of.modified, "Modified by another client meanwhile"],
     ["Skip", of.lock, "May belong to a lock or an election"],
     ["Skip", of.withheld, "Kubernetes would delete the object, or erase a volume"],
     ["Skip", of.live, "Leases and events of Kubernetes"],
