@@ -98,7 +98,7 @@ test("finishing a restore keeps what clients wrote since it began, and can be un
   const undo = out.match(/keelson restore --undo \S+/)![0];
   expect(await runPrinted(`${undo} --yes --endpoints ${members[0]!.url}`)).toMatchObject({ code: 0 });
   for (const key of ["app/0", "app/new"])
-    expect(at((await ask("GET", `/kv/${key}`)).json, "value")).toBe("client");
+    expect((await ask("GET", `/kv/${key}`)).text).toBe("client");
   expect(await countOf("app/")).toBe(64 + 1);
 });
 
