@@ -3,6 +3,7 @@ import { emptyBytes, fromBinaryString, toBinaryString } from "../base/bytes";
 import { protectedAmong, type Write } from "../service/kv/batches";
 import { type Change, planRevert } from "../service/write-back/revert";
 import type { Step } from "../service/write-back/step";
+import { copyProblemOf } from "../values/kubernetes/write-rules";
 import { isLockKey } from "../base/domain/lock-key";
 import { Problem } from "../api/http/problem";
 import { differencesOf, keyAt, oldOf, type Sides } from "./comparison";
@@ -48,6 +49,8 @@ export async function planCopy(
         continue;
       }
       const copy = { key: Buffer.concat([to, key.subarray(prefix.length)]), value };
+      const problem = copyProblemOf(toBinaryString(key), toBinaryString(copy.key), value);
+      if (problem !== undefined) throw new Problem("unprocessable", `${problem}.`);
       if (names === undefined) yield copy;
       else {
         for (const name of [key, copy.key]) {

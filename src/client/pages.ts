@@ -1,6 +1,6 @@
 /** Reads a range of any size in pages. */
 import type { RangeResponse } from "../proto/gen/etcd/rpc_pb";
-import type { CallOptions, GrpcClient } from "./grpc-client";
+import type { CallOptions, RequestOf } from "./grpc-client";
 import { withinRate } from "./within-rate";
 
 const pageBytes = 4 * 1024 ** 2;
@@ -9,9 +9,9 @@ const pageKeysMax = 10_000;
 
 /** Yields the pages of a range, at least one. All are read at the same revision: `range.revision` if it is set. */
 export async function* pagesOf(
-  client: GrpcClient,
+  client: { call(name: "range", request: RequestOf<"range">, options?: CallOptions): Promise<RangeResponse> },
   range: { readonly key: Uint8Array; readonly rangeEnd: Uint8Array; readonly revision?: bigint },
-  options: CallOptions,
+  options?: CallOptions,
 ): AsyncGenerator<RangeResponse> {
   let { key, revision = 0n } = range;
   for (let keys = firstPageKeys; ;) {

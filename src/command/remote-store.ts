@@ -1,13 +1,14 @@
 /** A server with etcd's API as the store of `WriteBack`. All reads are linearizable. */
-import { fromBinaryString } from "../base/bytes";
+import { fromBinaryString, prefixRangeEnd, toBinaryString } from "../base/bytes";
 import { type RequestOf, type ResponseOf, wasRefused } from "../client/grpc-client";
 import type { RangeResponse, TxnRequest } from "../proto/gen/etcd/rpc_pb";
+import { pagesOf } from "../client/pages";
 import { withinRate } from "../client/within-rate";
 import { inBatches } from "../service/kv/batches";
 import type { Current, Store } from "../service/write-back/store";
 
 export interface Server {
-  call<Name extends "txn" | "leaseTimeToLive">(
+  call<Name extends "range" | "txn" | "leaseTimeToLive">(
     name: Name,
     request: RequestOf<Name>,
   ): Promise<ResponseOf<Name>>;
@@ -27,6 +28,12 @@ export class RemoteStore implements Store {
       versions.push(...responses.map(({ response }) => (response.value as RangeResponse).kvs[0]));
     });
     return versions;
+  }
+
+  async *list(prefix: string): AsyncGenerator<{ readonly key: string; readonly value: Uint8Array }> {
+    const key = fromBinaryString(prefix);
+    for await (const { kvs } of pagesOf(this.server, { key, rangeEnd: prefixRangeEnd(key) }))
+      yield* kvs.map((kv) => ({ key: toBinaryString(kv.key), value: kv.value }));
   }
 
   /** Using a lease requires access to the keys that are attached to it. */

@@ -97,8 +97,7 @@ test("finishing a restore keeps what clients wrote since it began, and can be un
   expect([code, out]).toEqual([3, expect.stringContaining("2 of these keys (modified by another client")]);
   const undo = out.match(/keelson restore --undo \S+/)![0];
   expect(await runPrinted(`${undo} --yes --endpoints ${members[0]!.url}`)).toMatchObject({ code: 0 });
-  for (const key of ["app/0", "app/new"])
-    expect((await ask("GET", `/kv/${key}`)).text).toBe("client");
+  for (const key of ["app/0", "app/new"]) expect((await ask("GET", `/kv/${key}`)).text).toBe("client");
   expect(await countOf("app/")).toBe(64 + 1);
 });
 

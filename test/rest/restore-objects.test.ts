@@ -193,3 +193,20 @@ test("ctl restore writes the dependents of an owner that exceeds the request lim
     out: expect.stringContaining("Restored 2 keys"),
   });
 });
+
+test("an object is not copied to another name within its prefix", async () => {
+  const key = `${prefix}deployments/shop/web`;
+  await put(key);
+  const text = "must match its key";
+  expect(await run(`ctl copy ${key} ${key}.bak`)).toMatchObject({
+    code: 1,
+    error: expect.stringContaining(text),
+  });
+  const body = JSON.stringify({ prefix: `${prefix}deployments/shop/`, to: `${prefix}deployments/bank/` });
+  const headers = { "content-type": "application/json" };
+  expect(
+    await (await fetch(`${server.url}/api/v1/keys/rename`, { method: "POST", headers, body })).text(),
+  ).toContain(text);
+  expect(Object.keys(await revisions())).toEqual([key]);
+  expect(await run(`ctl copy ${key} /backup${prefix}web`)).toMatchObject({ code: 0 });
+});

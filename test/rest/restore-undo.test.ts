@@ -79,8 +79,11 @@ test("the printed undo reverts only the restore's own writes", async () => {
   const { k101: _, ...bad } = all("bad");
   const theirs = { k100: "during", k102: "after", k103: "good", k249: "during", new: "during" };
   expect(await contents()).toEqual({ ...bad, added: "bad", ...theirs });
-  expect(undone).toMatchObject({ code: 0, out: expect.stringContaining("Undid the restore") });
-  expect((await run(undoIn(out))).out).toContain("Nothing to restore");
+  expect(undone).toMatchObject({
+    code: 3,
+    error: expect.stringContaining("skipped 4 keys modified after the restore"),
+  });
+  expect((await run(undoIn(out))).out).toContain("0 keys written, 0 keys deleted");
 });
 
 test("an undo skips a key that is written after its preview was opened, even after a new comparison", async () => {
@@ -114,7 +117,7 @@ test.each([
   const { code, error } = await run(restore);
   expect([code, (await contents())["k101"]]).toEqual([1, "good"]);
   const undone = await run(/keelson (restore --undo [\w-]+)/.exec(error)![1]!, 1);
-  expect(undone).toMatchObject({ code: 0, error: expect.stringContaining(warning) });
+  expect(undone).toMatchObject({ code: 3, error: expect.stringContaining(warning) });
   expect(await contents()).toEqual({ ...all("bad"), k100: "during" });
 });
 

@@ -8,6 +8,7 @@ import { inBatches, singleWrites, type Write } from "../../service/kv/batches";
 import { WriteBack } from "../../service/write-back/write-back";
 import { isSame } from "../../service/write-back/revert";
 import { skippedLocksText } from "../../service/restore/wording";
+import { copyProblemOf } from "../../values/kubernetes/write-rules";
 import { isLockKey } from "../../base/domain/lock-key";
 import { base64Of, bytesOf } from "../framework/byte-text";
 import { quote } from "../framework/go-text";
@@ -41,6 +42,8 @@ async function writesOf(
       ? await new RemoteStore(session).read(keys.map(toBinaryString), skips)
       : undefined;
   return sources.flatMap(({ key, value, lease, modRevision }, at) => {
+    const problem = copyProblemOf(toBinaryString(key), toBinaryString(keys[at]!), value);
+    if (problem !== undefined) throw new Error(problem);
     const target = existing?.[at];
     if (skips && target !== undefined && (verb === "copy" || !isSame(target, sources[at]))) return [];
     const base = existing === undefined && line.isOn("overwrite") ? undefined : (target?.modRevision ?? 0n);

@@ -227,7 +227,9 @@ class Session {
     if (locks > 0) say(safe(`skipped ${skippedLocksText(locks)}, such as ${copied.firstLocks?.[0]}`));
     if (conflicts > 0)
       say(
-        safe(`skipped ${plural(conflicts, "key")} modified after the preview, such as ${firstConflicts[0]}`),
+        safe(
+          `skipped ${plural(conflicts, "key")} modified after the ${plan.isUndo ? "restore" : "preview"}, such as ${firstConflicts[0]}`,
+        ),
       );
     return this.#warnOfObjects(copied) || (skipped > 0 ? skippedExitCode : 0);
   }

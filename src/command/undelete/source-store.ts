@@ -1,5 +1,4 @@
 /** Reads and writes a standby's source with etcd's API. All reads are linearizable. */
-import { fromBinaryString, prefixRangeEnd, toBinaryString } from "../../base/bytes";
 import {
   type CallOptions,
   type ClientOptions,
@@ -9,11 +8,8 @@ import {
   wasRefused,
   withoutEndpoint,
 } from "../../client/grpc-client";
-import { pagesOf } from "../../client/pages";
-import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import type { TxnRequest } from "../../proto/gen/etcd/rpc_pb";
 import { withinRate } from "../../client/within-rate";
-import type { Version } from "../../service/undelete/key-source";
 import type { Present } from "../../service/undelete/surroundings";
 import { growthBytesOf } from "../../service/write-back/quota-space";
 import type { Space } from "../../service/write-back/store";
@@ -21,14 +17,10 @@ import { Failure } from "../framework/failure";
 import { RemoteStore } from "../remote-store";
 import { safe } from "../inspect/screen";
 
-type Pair = Pick<Version, "key" | "value">;
-
 /** etcd's status counts a write only after its next commit, which by default comes within 100 ms. */
 const statusLagMs = 300;
 /** Within this share of the quota, an estimate of those writes is not good enough. */
 const closeShare = 0.25;
-
-const pairOf = ({ key, value }: KeyValue): Pair => ({ key: toBinaryString(key), value });
 
 export class SourceStore extends RemoteStore implements Present, Disposable {
   readonly url: string;
@@ -50,12 +42,6 @@ export class SourceStore extends RemoteStore implements Present, Disposable {
     request: RequestOf<Name>,
   ): Promise<ResponseOf<Name>> {
     return withinRate(() => this.#client.call(name, request, this.#options));
-  }
-
-  async *list(prefix: string): AsyncGenerator<Pair> {
-    const key = fromBinaryString(prefix);
-    for await (const { kvs } of pagesOf(this.#client, { key, rangeEnd: prefixRangeEnd(key) }, this.#options))
-      yield* kvs.map(pairOf);
   }
 
   async space(): Promise<Space | undefined> {

@@ -6,6 +6,9 @@ import type { MvccStore } from "../../state/mvcc/store";
 import type { ChangedKey } from "../../storage/jobs/comparison";
 import type { RevisionSet } from "./revision-set";
 
+/** The revision that makes an undo skip a key as modified, whenever it has compared. */
+export const writtenLater = Number.MAX_SAFE_INTEGER;
+
 const batchKeys = 512;
 const batchBytes = 512 * 1024;
 
@@ -29,7 +32,7 @@ export class ChangedKeys extends Scan {
     bounds: Bounds,
     since: Revision,
     private readonly until: Revision,
-    /** If set, finds only the keys whose last write is in this set, with their versions just before those writes. */
+    /** If set, finds only the keys that have a write in this set, with their versions just before it. */
     private readonly only?: RevisionSet,
   ) {
     super(bounds, since, since);
@@ -45,14 +48,16 @@ export class ChangedKeys extends Scan {
 
   protected visit(store: MvccStore, key: string, entry: KeyEntry): boolean {
     const writtenAt = lastWriteOf(entry, this.until);
-    if (writtenAt <= this.since || this.only?.has(writtenAt) === false) return true;
-    let before = this.only === undefined ? this.since : writtenAt;
+    let own = writtenAt;
+    while (own > this.since && this.only?.has(own) === false) own = lastWriteOf(entry, own - 1);
+    if (own <= this.since) return true;
+    let before = this.only === undefined ? this.since : own;
     while (this.only?.has(before)) before = lastWriteOf(entry, before - 1);
     const [old, now] = [before, this.until].map((revision) => {
       const sequence = entry.sequenceAt(revision);
       return sequence === 0 ? undefined : this.read(store, sequence);
     });
-    this.#batch.push({ key, old, now, writtenAt });
+    this.#batch.push({ key, old, now, writtenAt: own === writtenAt ? writtenAt : writtenLater });
     this.#bytes += key.length + (old?.length ?? 0) + (now?.length ?? 0);
     return true;
   }

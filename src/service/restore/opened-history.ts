@@ -19,7 +19,7 @@ import type { MvccStore } from "../../state/mvcc/store";
 import type { Moment } from "../../state/safeguards/moments";
 import type { Bounds, ChangedKey, Counts, Level, LevelQuery, LevelRow } from "../../storage/jobs/comparison";
 import { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
-import { changedKey, ChangedKeys } from "./changed-keys";
+import { changedKey, ChangedKeys, writtenLater } from "./changed-keys";
 import { boundsOf } from "./copy-back";
 import type { RetainedKeys } from "./preview";
 
@@ -146,11 +146,11 @@ export class OpenedHistory extends OpenedSnapshot {
     if (changes.length === 0) return;
     const { checkpointBytes } = this.member.storage.housekeeping;
     if (this.source.undo === undefined || !this.#isFilled) return this.saveChanges(changes, checkpointBytes);
-    // An undo never reverts a later write. It adds no keys, and a restore skips these as modified, whenever it compared.
+    // An undo never reverts a later write.
     const later = changes.map((change) => ({
       ...change,
       old: undefined,
-      writtenAt: Number.MAX_SAFE_INTEGER,
+      writtenAt: writtenLater,
     }));
     return this.saveChanges(later, checkpointBytes, "known");
   }

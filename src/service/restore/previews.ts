@@ -486,7 +486,7 @@ export class Previews {
   async forecast(id: string, wish: CopyWish, call: Call): Promise<Forecast> {
     // This also creates the index of differing keys.
     const { revision, counts } = await this.level(id, countsQuery(wish.name));
-    const seenRevision = this.parts.keyRestores.seenRevisionOf(orderNameOf(id, wish));
+    const seenRevision = Math.min(revision, this.parts.keyRestores.seenRevisionOf(orderNameOf(id, wish)));
     const tally = await this.#tallyOf(id, { ...wish, seenRevision }, call);
     return { revision, counts, tally, rejection: await this.#rejectionOf(id, wish, call) };
   }

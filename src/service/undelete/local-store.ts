@@ -1,16 +1,12 @@
 /** Reads this member's current keys for an undelete. The caller must have the root role. */
 import { pacer } from "../../api/pacer";
 import type { KeyEntry } from "../../state/mvcc/key-entry";
-import { prefixEndOf } from "../../state/mvcc/listing";
 import type { StateMachine } from "../../state/state-machine";
 import type { StoredObject } from "../../values/kubernetes/stored-object";
 import type { Survivors } from "./evidence";
-import { versionsOf } from "./key-source";
-import type { Item, Present } from "./surroundings";
+import type { Item } from "./surroundings";
 import { isMeantBy, keyPages, readVersion } from "./removals";
 import type { HistoryHost, RetainedHistory } from "./retained-history";
-import type { Space } from "../write-back/store";
-import { currentOf } from "../write-back/member-store";
 import type { Target } from "./target";
 
 /** The garbage collector of Kubernetes is assumed to have finished if it has deleted nothing for this long. */
@@ -25,19 +21,6 @@ export function survivorsOf(state: StateMachine): Survivors {
     hasSurvived: (key, revision) => (liveEntryOf(key)?.create ?? Infinity) <= revision,
     isUnchanged: (key, revision) => (liveEntryOf(key)?.main ?? Infinity) <= revision,
     hasLease: (id) => state.leases.info(id) !== undefined,
-  };
-}
-
-export function presentOf(state: StateMachine, history: RetainedHistory, space: Space | undefined): Present {
-  const source = history.at(history.newest);
-  return {
-    read: async (keys, withValues) => keys.map((key) => currentOf(state, key, withValues)),
-    async *list(prefix) {
-      for await (const keys of source.keys({ low: prefix, high: prefixEndOf(prefix) }))
-        yield* versionsOf(source, keys);
-    },
-    hasLease: (id) => state.leases.info(id) !== undefined,
-    space: () => space,
   };
 }
 

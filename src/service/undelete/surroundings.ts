@@ -1,6 +1,5 @@
 /** Reads what the rules for Kubernetes need to know about the keys of a deletion, before it and now. */
 import { pacer } from "../../api/pacer";
-import { servicesFolder } from "../../values/kubernetes/key-paths";
 import { storedObjectOf } from "../../values/kubernetes/stored-object";
 import {
   type Described,
@@ -24,7 +23,6 @@ export interface Item extends Described {
 
 /** The store into which the keys return, as it is now. Keys are binary strings. */
 export interface Present extends ReadableStore {
-  list(prefix: string): AsyncIterable<Pick<Version, "key" | "value">>;
   /** Undefined if there is no quota, or if it is unknown. */
   space(): Space | undefined | Promise<Space | undefined>;
 }
@@ -47,14 +45,12 @@ export async function surroundingsOf(
     new Map<string, Described>(),
   ];
   const [objectKeys, otherKeys]: [string[], string[]] = [[], []];
-  const prefixesWithServices = new Set<string>();
   for (const item of items) {
     const { key, object, details } = item;
     (object === undefined ? otherKeys : objectKeys).push(key);
     if (object !== undefined) before.set(key, item);
     if (object?.uid) byUid.set(object.uid, item);
     if (details?.volumeKey !== undefined) objectKeys.push(details.volumeKey);
-    if (details?.addresses !== undefined) prefixesWithServices.add(object!.prefix);
     await pace();
   }
   for (const keys of [objectKeys, otherKeys])
@@ -63,7 +59,6 @@ export async function surroundingsOf(
         if (version !== undefined) now.set(batch[at]!, await describe(batch[at]!, version.value));
         await pace();
       }
-  const services = await servicesByAddress(present, prefixesWithServices);
   const encryptionKeys = await encryptionKeysNow(
     items,
     present,
@@ -77,20 +72,7 @@ export async function surroundingsOf(
     ownerOf: (uid) => byUid.get(uid),
     now: (key) => now.get(key),
     outcomeOf: (key) => outcomes.get(key),
-    serviceWith: (prefix, address) => services.get(prefix + address),
   };
-}
-
-/** The map's keys are an API server's prefix followed by an address. */
-async function servicesByAddress(present: Present, prefixes: Iterable<string>): Promise<Map<string, string>> {
-  const [services, pace] = [new Map<string, string>(), pacer()];
-  for (const prefix of prefixes)
-    for await (const { key, value } of present.list(servicesFolder(prefix))) {
-      for (const address of (await describe(key, value)).details?.addresses ?? [])
-        services.set(prefix + address, key);
-      await pace();
-    }
-  return services;
 }
 
 /** Finds the encryption keys of the live objects of each kind that has missing objects. */

@@ -7,14 +7,14 @@ import { TestCluster } from "../../backup/test-support";
 import { StateMachine } from "../../state/state-machine";
 import { bytes } from "../../state/test-support";
 import { openStateDatabase } from "../../storage/sqlite";
-import { currentOf } from "../write-back/member-store";
+import { readerOf } from "../write-back/member-store";
 import type { Store } from "../write-back/store";
 import { WriteBack } from "../write-back/write-back";
 import { searchBackups } from "./backup-search";
 import { listDeletions, listedCommandOf } from "./deletion-list";
 import { type Evidence, findLatest } from "./evidence";
 import { versionsOf } from "./key-source";
-import { presentOf, survivorsOf } from "./local-store";
+import { survivorsOf } from "./local-store";
 import { creationsOf, planUndelete } from "./plan";
 import { type Item, itemOf } from "./surroundings";
 import { type HistoryHost, RetainedHistory } from "./retained-history";
@@ -170,7 +170,6 @@ export class TestStore extends TestCluster {
     const state = await this.#stateWith(revision);
     using _ = state === this.state ? undefined : state.database;
     using before = historyOf(state);
-    using now = historyOf(this.state);
     const source = before.at(revision);
     const parts = {
       source,
@@ -182,10 +181,14 @@ export class TestStore extends TestCluster {
     const { keys, context } = await select(parts, target);
     const versions = await Array.fromAsync(versionsOf(source, [...keys, ...context]));
     const items: Item[] = await Promise.all(versions.map((one) => itemOf(one, context.includes(one.key))));
-    const plan = await planUndelete(items, presentOf(this.state, now, undefined), {
-      isRecent,
-      namedKey: namedKeyOf(target),
-    });
+    const plan = await planUndelete(
+      items,
+      { ...readerOf(this.state), space: () => undefined },
+      {
+        isRecent,
+        namedKey: namedKeyOf(target),
+      },
+    );
     const steps = () => creationsOf(plan.created.map((key) => versions.find((one) => one.key === key)!));
     const order = (await new WriteBack(this.writable()).forecast(steps())).groups.created.first;
     /** Stops after `txnsMax` transactions, as an interrupted run does. */
@@ -200,8 +203,7 @@ export class TestStore extends TestCluster {
   writable(txnsMax = Infinity): Store {
     let txns = 0;
     return {
-      read: async (keys, withValues) => keys.map((key) => currentOf(this.state, key, withValues)),
-      hasLease: (id) => this.state.leases.info(id) !== undefined,
+      ...readerOf(this.state),
       commit: async (value) => {
         if (txns++ >= txnsMax) throw interruption;
         const before = this.state.revision;

@@ -5,11 +5,10 @@ import { GrpcCode, refusals, refuse, StoreError } from "../../base/errors";
 import type { JobView } from "../jobs";
 import { readOnlyRefusalOf } from "../read-only";
 import type { Preview, PreviewOrigin } from "../restore/preview";
-import { spaceOf } from "../write-back/quota-space";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
-import { objectsNow, presentOf, wasDeletedRecently } from "./local-store";
+import { objectsNow, wasDeletedRecently } from "./local-store";
 import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
 import { refuseIfUnfinishedElsewhere, unfinishedUndeleteMethod } from "./other-members";
 import { outdatedKeysOf } from "./outdated-keys";
@@ -187,8 +186,7 @@ export class Undeletes {
     const { member } = this.parts;
     await member.linearizable();
     const isRecent = await wasDeletedRecently(member.state, items, member.logTimeMs());
-    using history = new RetainedHistory(member, call);
-    const plan = await planUndelete(items, presentOf(member.state, history, spaceOf(member)), {
+    const plan = await planUndelete(items, restoredStore(member, call), {
       isRecent,
       namedKey: namedKeyOf(deletion.target),
     });

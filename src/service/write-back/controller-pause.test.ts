@@ -19,7 +19,7 @@ function lead(store: TestStore, key: string, holderIdentity = "node-1", atMs = D
 
 function controlPlane(): TestStore {
   const store = new TestStore();
-  store.putObject("/registry/namespaces/kube-system");
+  for (const name of ["kube-system", "shop"]) store.putObject(`/registry/namespaces/${name}`);
   for (const key of [manager, scheduler]) lead(store, key);
   return store;
 }

@@ -3,7 +3,9 @@ import { pacer } from "../../api/pacer";
 import { toBinaryString } from "../../base/bytes";
 import { mayBeClaimKey } from "../../values/kubernetes/key-paths";
 import {
+  checkedKeysOf,
   describe,
+  foldersToCheckOf,
   type Described,
   jointPhaseOf,
   neededKeysOf,
@@ -12,6 +14,7 @@ import {
   phaseOf,
   prefixesOf,
   problemOf,
+  tagsOf,
 } from "../../values/kubernetes/write-rules";
 import { singleWrites } from "../kv/batches";
 import type { ReadableStore } from "./store";
@@ -48,12 +51,12 @@ export async function objectChangesOf(
   );
   const currentValues = new Map(replaced.map(({ key }, at) => [key, versions[at]?.value]));
   const changes = new Map<Step, ObjectChange[]>();
-  for (const { step, key, value } of parts) {
+  for (const { step, key, value, exists } of parts) {
     const current = currentValues.get(key);
     const before = current && (await describe(key, current));
     const after = value && (step.described ?? (await describe(key, value)));
     if ((before?.object ?? after?.object) !== undefined)
-      changes.getOrInsert(step, []).push({ key, before, after });
+      changes.getOrInsert(step, []).push({ key, exists, before, after });
   }
   return changes;
 }
@@ -63,27 +66,33 @@ export class Dependencies {
   /** The changes that have been written, or are still expected to be. */
   readonly #planned = new Map<string, ObjectChange>();
   readonly #pace = pacer();
-  readonly #keyByUid = new Map<string, string>();
+  readonly #neighbors = { keyByUid: new Map<string, string>(), byTag: new Map<string, Described[]>() };
+  readonly #listedFolders = new Set<string>();
 
   constructor(private readonly store: ReadableStore) {}
 
   /** Remembers the key of a possible owner, even if it is not written. */
   locate({ key, object }: Described): void {
-    if (object?.isEncrypted === false) this.#keyByUid.set(object.uid, key);
+    if (object?.isEncrypted === false) this.#neighbors.keyByUid.set(object.uid, key);
   }
 
-  add(write: ObjectWrite): void {
+  async add(write: ObjectWrite): Promise<void> {
     this.#writes.push(write);
     for (const change of write.changes) this.#planned.set(change.key, change);
+    for (const folder of write.changes.flatMap(foldersToCheckOf)) {
+      if (this.#listedFolders.has(folder)) continue;
+      this.#listedFolders.add(folder);
+      for await (const { key, value } of this.store.list(folder)) {
+        const neighbor = await describe(key, value);
+        for (const tag of tagsOf(neighbor)) this.#neighbors.byTag.getOrInsert(tag, []).push(neighbor);
+        await this.#pace();
+      }
+    }
   }
 
   /** Call this for a write that is not applied. */
   drop({ changes = [] }: Partial<ObjectWrite>): void {
     for (const { key } of changes) this.#planned.delete(key);
-  }
-
-  #neededKeysOf({ changes = [] }: Partial<ObjectWrite>): string[] {
-    return changes.flatMap((change) => neededKeysOf(change, this.#keyByUid));
   }
 
   /** Drops the writes that would do harm, and returns them with the reason. */
@@ -99,12 +108,12 @@ export class Dependencies {
       for (const write of batch) {
         if (write.changes === undefined || withheld.has(write)) continue;
         await this.#pace();
-        const unknown = this.#neededKeysOf(write).filter(
-          (key) => !this.#planned.has(key) && !stored.has(key),
-        );
+        const unknown = write.changes
+          .flatMap((one) => checkedKeysOf(one, this.#neighbors))
+          .filter((key) => !this.#planned.has(key) && !stored.has(key));
         for (const [at, version] of (await this.store.read(unknown, true)).entries())
           stored.set(unknown[at]!, version && (await describe(unknown[at]!, version.value)));
-        const problem = write.changes.map((one) => problemOf(one, this.#keyByUid, stateOf)).find(Boolean);
+        const problem = write.changes.map((one) => problemOf(one, this.#neighbors, stateOf)).find(Boolean);
         if (problem === undefined) continue;
         withheld.set(write, problem);
         this.drop(write);
@@ -148,7 +157,8 @@ export class Dependencies {
     const [visited, ordered] = [new Set<ObjectWrite>(), [] as ObjectWrite[]];
     const visit = (write: ObjectWrite) => {
       visited.add(write);
-      return { write, needed: this.#neededKeysOf(write).flatMap((key) => byKey.get(key) ?? []) };
+      const keys = write.changes.flatMap((change) => neededKeysOf(change, this.#neighbors));
+      return { write, needed: keys.flatMap((key) => byKey.get(key) ?? []) };
     };
     // A depth-first search with its own stack, because a chain of owners can have any length.
     for (const start of this.#writes)

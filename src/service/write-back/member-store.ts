@@ -4,13 +4,14 @@ import { pacer } from "../../api/pacer";
 import { emptyBytes } from "../../base/bytes";
 import { refuse } from "../../base/errors";
 import type { MemberWith } from "../../member/member";
+import { prefixEndOf } from "../../state/mvcc/listing";
 import { recordValue } from "../../state/mvcc/record";
 import type { StateMachine } from "../../state/state-machine";
 import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import type { JobContext } from "../jobs";
 import { batchBytesMax, batchKeysMax } from "../kv/batches";
 import { spaceOf } from "./quota-space";
-import type { Current, Store } from "./store";
+import type { Current, ReadableStore, Store } from "./store";
 import { type OnCommit, WriteBack } from "./write-back";
 
 export function currentOf({ store }: StateMachine, key: string, withValue: boolean): Current | undefined {
@@ -18,6 +19,35 @@ export function currentOf({ store }: StateMachine, key: string, withValue: boole
   if (entry?.live !== true) return undefined;
   const value = withValue ? recordValue(store.rows.readOnce(entry.sequence)) : emptyBytes;
   return { value, lease: entry.lease?.id ?? 0n, modRevision: BigInt(entry.main) };
+}
+
+const listedKeysMax = 256;
+
+/** Reads without checking permissions. */
+export function readerOf(state: StateMachine): ReadableStore {
+  const pace = pacer();
+  return {
+    async read(keys, withValues) {
+      const versions: (Current | undefined)[] = [];
+      for (const key of keys) {
+        await pace();
+        versions.push(currentOf(state, key, withValues));
+      }
+      return versions;
+    },
+    async *list(prefix) {
+      for (let [low, isDone] = [prefix, false]; !isDone; await pace()) {
+        const keys: string[] = [];
+        state.store.index.walk(low, prefixEndOf(prefix), (key) => keys.push(key) < listedKeysMax);
+        for (const key of keys) {
+          const version = currentOf(state, key, true);
+          if (version !== undefined) yield { key, value: version.value };
+        }
+        [low, isDone] = [`${keys.at(-1)}\0`, keys.length < listedKeysMax];
+      }
+    },
+    hasLease: (id) => state.leases.info(id) !== undefined,
+  };
 }
 
 /**
@@ -29,22 +59,20 @@ export function memberStore(
   { caller, remote }: Call,
   isRestore = false,
 ): Store {
-  const pace = pacer();
+  function requireReadable(low: string, high: string | undefined): void {
+    const refusal =
+      caller.kind === "member" ? undefined : member.state.auth.refusalOf(caller, { low, high }, "read");
+    if (refusal !== undefined) throw refuse(refusal);
+    member.health.consistency.requireReadable();
+  }
   return {
     async read(keys, withValues) {
-      const versions: (Current | undefined)[] = [];
-      for (const key of keys) {
-        await pace();
-        const { state } = member;
-        const refusal =
-          caller.kind === "member"
-            ? undefined
-            : state.auth.refusalOf(caller, { low: key, high: `${key}\0` }, "read");
-        if (refusal !== undefined) throw refuse(refusal);
-        member.health.consistency.requireReadable();
-        versions.push(currentOf(state, key, withValues));
-      }
-      return versions;
+      for (const key of keys) requireReadable(key, `${key}\0`);
+      return readerOf(member.state).read(keys, withValues);
+    },
+    list(prefix) {
+      requireReadable(prefix, prefixEndOf(prefix));
+      return readerOf(member.state).list(prefix);
     },
     hasLease: (id, evenIfForbidden = false) =>
       member.state.leases.info(id) !== undefined &&

@@ -21,6 +21,7 @@ export type Commit = (txn: TxnRequest) => Promise<bigint | undefined>;
 export interface ReadableStore {
   /** Returns the current version of each key, which is a binary string. Sees every transaction that has returned. */
   read(keys: readonly string[], withValues: boolean): Promise<(Current | undefined)[]>;
+  list(prefix: string): AsyncIterable<{ readonly key: string; readonly value: Uint8Array }>;
   /** Whether a lease exists, and may be used. With `evenIfForbidden`, only whether it exists. */
   hasLease(id: bigint, evenIfForbidden?: boolean): boolean | Promise<boolean>;
 }

@@ -229,3 +229,38 @@ slowTest("a definition comes before its resources and their dependents, and a na
   });
   expect(batches).toEqual([[definitionKey], [database, password], [namespace]]);
 });
+
+test.each([
+  ["deleted", undefined],
+  ["replaced", { uid: "older" }],
+])("the owner of a bound claim is not %s while that would erase the volume", async (_, change) => {
+  const owned = { ...boundClaim, owner: deployment, namesOwnerKind: true };
+  const run = (policy: string, wanted: ObjectFields | undefined) =>
+    written(
+      { [deployment]: wanted },
+      undefined,
+      storeWith({ [deployment]: {}, [claim]: owned, [volume]: volumeWith(policy) }),
+    );
+  expect((await run("Delete", change)).withheld).toEqual({ [deployment]: expect.stringContaining("Retain") });
+  expect((await run("Retain", change)).batches).toEqual([[deployment]]);
+  expect((await run("Delete", { spec: { replicas: 2 } })).batches).toEqual([[deployment]]);
+});
+
+test("a Service gets its address only if no other Service keeps it", async () => {
+  const [old, newer] = ["/custom/services/specs/shop/old", "/custom/services/specs/bank/new"];
+  const fields = { spec: { clusterIP: "10.96.0.7" } };
+  const run = (wanted: Record<string, ObjectFields | undefined>) =>
+    written(wanted, undefined, storeWith({ [newer]: fields }));
+  expect((await run({ [old]: fields })).withheld).toEqual({
+    [old]: `its cluster IP 10.96.0.7 now belongs to ${newer}`,
+  });
+  expect((await run({ [old]: fields, [newer]: undefined })).batches).toEqual([[newer, old]]);
+  expect((await run({ [newer]: { ...fields, status: {} } })).batches).toEqual([[newer]]);
+});
+
+test("beside an API server, an object needs its namespace", async () => {
+  const run = (wanted: Objects) =>
+    written(wanted, undefined, storeWith({ "/custom/namespaces/kube-system": {} }));
+  expect(Object.keys((await run({ [map]: {} })).withheld)).toEqual([map]);
+  expect((await run({ [map]: {}, "/custom/namespaces/shop": {} })).tally.written).toBe(2);
+});

@@ -112,7 +112,12 @@ export class WriteBack<Target extends ReadableStore = Store> {
         const skip = changesLease && step.skip !== "kept" ? "live" : step.skip;
         if (skip !== undefined) this.#count(skip, step);
         else if (changes.length === 0) yield step;
-        else this.#dependencies.add({ ...step, changes, ...(reread && step.value && { value: emptyBytes }) });
+        else
+          await this.#dependencies.add({
+            ...step,
+            changes,
+            ...(reread && step.value && { value: emptyBytes }),
+          });
       }
     }
   }

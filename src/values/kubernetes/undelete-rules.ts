@@ -21,8 +21,6 @@ export interface Surroundings {
   now(key: string): Described | undefined;
   /** What happens to a missing key. It must have been decided already. */
   outcomeOf(key: string): Outcome["kind"] | undefined;
-  /** The key of the Service that has this address now. */
-  serviceWith(prefix: string, address: string): string | undefined;
   /** The encryption keys that the live objects in a {@link kindFolderOf} use. May stop once those needed are found. */
   encryptionKeysIn(folder: string): ReadonlySet<string>;
 }
@@ -129,8 +127,8 @@ function outcomeByOwners(item: Described, around: Surroundings): Outcome | undef
 
 /** Decides about a missing key whose lease, if any, still exists. */
 export function outcomeOf(item: Described, around: Surroundings): Outcome {
-  const { object, details } = item;
-  if (object?.isTerminating === true || isRecreatedByController(item, around)) return { kind: "left-out" };
+  if (item.object?.isTerminating === true || isRecreatedByController(item, around))
+    return { kind: "left-out" };
   const namespace = namespaceOf(item, around);
   if (namespace !== undefined && !willExist(namespace, around))
     return {
@@ -139,11 +137,6 @@ export function outcomeOf(item: Described, around: Surroundings): Outcome {
     };
   const { skipReason } = readabilityOf(item, around);
   if (skipReason !== undefined) return { kind: "skipped", reason: skipReason };
-  for (const address of details?.addresses ?? []) {
-    const holder = around.serviceWith(object!.prefix, address);
-    if (holder !== undefined)
-      return { kind: "skipped", reason: `its ${address} now belongs to ${shown(holder)}` };
-  }
   return outcomeByOwners(item, around) ?? { kind: "create" };
 }
 

@@ -1,7 +1,15 @@
 /** Which writes of objects are safe, in which order, and which of them need the controllers to be paused. */
 import { fromBinaryString } from "../../base/bytes";
 import { plainLine } from "../visible";
-import { mayBeClaimKey, mayBeVolumeKey, workloadKey } from "./key-paths";
+import {
+  claimKey,
+  lastSegmentOf,
+  mayBeClaimKey,
+  mayBeVolumeKey,
+  namespaceKey,
+  servicesFolder,
+  workloadKey,
+} from "./key-paths";
 import { type Details, detailsOf } from "./object-details";
 import {
   definitionType,
@@ -26,6 +34,7 @@ export async function describe(key: string, value: Uint8Array): Promise<Describe
 /** What a write does to one key. At least one side is an object. */
 export interface ObjectChange {
   readonly key: string;
+  readonly exists: boolean;
   /** Known only if the key is deleted, or may be a claim. */
   readonly before: Described | undefined;
   /** Undefined if the key is deleted. */
@@ -45,26 +54,84 @@ export const isLease = (change: ObjectChange): boolean =>
 export const isExpiringKey = (key: string): boolean =>
   /^\/.+\/(?:masterleases|events\/[^/]+)\/[^/]+$/.test(key);
 
-type KeyByUid = ReadonlyMap<string, string>;
-
-function ownerKeyOf(owner: Owner, { prefix, namespace }: StoredObject, keys: KeyByUid): string | undefined {
-  return keys.get(owner.uid) ?? workloadKey(prefix, namespace, owner);
+/** What is known about other objects. */
+export interface Neighbors {
+  readonly keyByUid: ReadonlyMap<string, string>;
+  /** The stored objects in the {@link foldersToCheckOf}, by each of their {@link tagsOf}. */
+  readonly byTag: ReadonlyMap<string, readonly Described[]>;
 }
 
-/** The claim that the change deletes or replaces, if it does. */
-function lostClaimOf({ key, before, after }: ObjectChange): Described | undefined {
-  if (before?.object === undefined || !mayBeClaimKey(key)) return undefined;
-  return !before.object.isEncrypted && isIntact(after, before.object.uid) ? undefined : before;
+/** Returns a key as it is after the writes. */
+type StateOf = (key: string) => Described | undefined;
+
+/** The Services that may have the object's address, and the claims that it may own. */
+export function foldersToCheckOf(change: ObjectChange): string[] {
+  const { prefix, namespace } = objectOf(change);
+  return [
+    ...(change.after?.details?.addresses === undefined ? [] : [servicesFolder(prefix)]),
+    ...(change.exists && namespace !== "" ? [claimKey(prefix, namespace, "")] : []),
+  ];
 }
 
-/** The keys on which {@link problemOf} depends. They must be written first. */
-export function neededKeysOf(change: ObjectChange, keys: KeyByUid): string[] {
+const ownerTag = ({ prefix, namespace }: StoredObject, kind: string, name: string): string =>
+  `${prefix}${namespace}/${kind}/${name}`;
+
+export function tagsOf({ key, object, details }: Described): string[] {
+  if (object === undefined) return [];
+  if (mayBeClaimKey(key)) return object.owners.map(({ kind, name }) => ownerTag(object, kind, name));
+  return (details?.addresses ?? []).map((address) => object.prefix + address);
+}
+
+/** The other Services that have one of the object's addresses. */
+const rivalsOf = ({ key, after }: ObjectChange, { byTag }: Neighbors): Described[] =>
+  after?.details?.addresses === undefined
+    ? []
+    : tagsOf(after)
+        .flatMap((tag) => byTag.get(tag) ?? [])
+        .filter((rival) => rival.key !== key);
+
+/** The claims that the change deletes or replaces, directly or through the garbage collector. */
+function lostClaimsOf(change: ObjectChange, { byTag }: Neighbors): Described[] {
+  const { key, exists, before, after } = change;
+  if (before?.object !== undefined && mayBeClaimKey(key))
+    return !before.object.isEncrypted && isIntact(after, before.object.uid) ? [] : [before];
+  const object = objectOf(change);
+  const owned = exists ? byTag.get(ownerTag(object, object.type.split(".")[0]!, lastSegmentOf(key))) : [];
+  return (owned ?? []).filter((claim) => !claim.object!.owners.some(({ uid }) => isIntact(after, uid)));
+}
+
+function ownerKeyOf(
+  owner: Owner,
+  { prefix, namespace }: StoredObject,
+  { keyByUid }: Neighbors,
+): string | undefined {
+  return keyByUid.get(owner.uid) ?? workloadKey(prefix, namespace, owner);
+}
+
+/** The keys that must be written before the change, or together with it. */
+export function neededKeysOf(change: ObjectChange, neighbors: Neighbors): string[] {
   const { object, details } = change.after ?? {};
-  const owners = object?.owners.map((owner) => ownerKeyOf(owner, object, keys)) ?? [];
-  return [...owners, details?.neededClaimKey, lostClaimOf(change)?.details?.volumeKey].filter(
-    (key) => key !== undefined,
-  );
+  return [
+    ...(object?.owners.map((owner) => ownerKeyOf(owner, object, neighbors)) ?? []),
+    details?.neededClaimKey,
+    ...lostClaimsOf(change, neighbors).map((claim) => claim.details?.volumeKey),
+    ...rivalsOf(change, neighbors).map(({ key }) => key),
+  ].filter((key) => key !== undefined);
 }
+
+/** The object's namespace, and the one whose existence shows that an API server uses the prefix. */
+function namespaceKeysOf({ exists, after }: ObjectChange): string[] {
+  const { prefix = "", namespace = "" } = after?.object ?? {};
+  return exists || namespace === ""
+    ? []
+    : [namespace, "kube-system"].map((name) => namespaceKey(prefix, name));
+}
+
+/** The keys that {@link problemOf} asks for. */
+export const checkedKeysOf = (change: ObjectChange, neighbors: Neighbors): string[] => [
+  ...neededKeysOf(change, neighbors),
+  ...namespaceKeysOf(change),
+];
 
 /** The UID of an encrypted object cannot be read, so it is assumed to match. */
 function isIntact(version: Described | undefined, uid: string | undefined): boolean {
@@ -76,46 +143,59 @@ function isIntact(version: Described | undefined, uid: string | undefined): bool
 export const earlierOwnerAdvice =
   "specify a time before the owner reference was added, for example before a scale-down";
 
-/**
- * Says why the change must not be written. `stateOf` returns a needed key as it is after the writes. The garbage
- * collector deletes an object once all its owners are gone, and a volume with the reclaim policy `Delete` is erased
- * once its claim is gone.
- */
-export function problemOf(
-  change: ObjectChange,
-  keys: KeyByUid,
-  stateOf: (key: string) => Described | undefined,
-): string | undefined {
-  const lostClaim = lostClaimOf(change);
-  if (lostClaim !== undefined) {
-    const problem = lostClaimProblemOf(lostClaim, stateOf);
-    if (problem !== undefined) return problem;
+/** Says why the change must not be written. */
+export function problemOf(change: ObjectChange, neighbors: Neighbors, stateOf: StateOf): string | undefined {
+  const [namespace, system] = namespaceKeysOf(change);
+  if (namespace !== undefined && stateOf(namespace) === undefined && stateOf(system!) !== undefined)
+    return `its namespace does not exist; restore or recreate it first: ${shown(namespace)}`;
+  for (const { key } of rivalsOf(change, neighbors)) {
+    const taken = stateOf(key)?.details?.addresses?.find((one) =>
+      change.after!.details!.addresses!.includes(one),
+    );
+    if (taken !== undefined) return `its ${taken} now belongs to ${shown(key)}`;
   }
-  const { object, details: { neededClaimKey, claimUid } = {} } = change.after ?? {};
-  if (neededClaimKey !== undefined && !isIntact(stateOf(neededClaimKey), claimUid))
-    return `Kubernetes would erase the volume, because its claim is missing, was replaced or is being deleted; restore the claim first: ${shown(neededClaimKey)}`;
-  const lostOwners = (object?.owners ?? []).map((owner) => {
-    const key = ownerKeyOf(owner, object!, keys);
-    return key === undefined || isIntact(stateOf(key), owner.uid) ? undefined : key;
-  });
-  if (lostOwners.length === 0 || lostOwners.includes(undefined)) return undefined;
-  const advice =
-    mayBeClaimKey(change.key) && object!.owners[0]!.kind === "Pod" ? `; ${earlierOwnerAdvice}` : "";
-  return `Kubernetes would delete it, because its owner is missing or was replaced: ${shown(lostOwners[0]!)}${advice}`;
+  return volumeProblemOf(change, neighbors, stateOf) ?? ownerProblemOf(change, neighbors, stateOf);
 }
 
-function lostClaimProblemOf(
-  { object, details }: Described,
-  stateOf: (key: string) => Described | undefined,
+/** A volume with the reclaim policy `Delete` is erased once its claim is gone. */
+function volumeProblemOf(change: ObjectChange, neighbors: Neighbors, stateOf: StateOf): string | undefined {
+  for (const { key, object, details } of lostClaimsOf(change, neighbors)) {
+    if (object!.isEncrypted)
+      return "the current claim is encrypted, so Kubernetes might erase its volume; delete it with kubectl first";
+    const volume = details?.volumeKey === undefined ? undefined : stateOf(details.volumeKey);
+    const isBound = volume?.details?.neededClaimKey !== undefined && volume.details.claimUid === object!.uid;
+    if (isBound || volume?.object?.isEncrypted === true)
+      return `Kubernetes would erase the volume of the current claim ${shown(key)}; first set the reclaim policy of ${shown(volume.key)} to Retain`;
+  }
+  const { neededClaimKey, claimUid } = change.after?.details ?? {};
+  return neededClaimKey === undefined || isIntact(stateOf(neededClaimKey), claimUid)
+    ? undefined
+    : `Kubernetes would erase the volume, because its claim is missing, was replaced or is being deleted; restore the claim first: ${shown(neededClaimKey)}`;
+}
+
+/** The garbage collector deletes an object once all its owners are gone. */
+function ownerProblemOf(
+  { key, after }: ObjectChange,
+  neighbors: Neighbors,
+  stateOf: StateOf,
 ): string | undefined {
-  if (object!.isEncrypted)
-    return "the current claim is encrypted, so Kubernetes might erase its volume; delete it with kubectl first";
-  const volume = details?.volumeKey === undefined ? undefined : stateOf(details.volumeKey);
-  const isErased =
-    volume?.object?.isEncrypted === true ||
-    (volume?.details?.neededClaimKey !== undefined && volume.details.claimUid === object!.uid);
-  return isErased
-    ? `Kubernetes would erase the volume of the current claim; first set the reclaim policy of ${shown(volume!.key)} to Retain`
+  const owners = after?.object?.owners ?? [];
+  const lost = owners.map((owner) => {
+    const ownerKey = ownerKeyOf(owner, after!.object!, neighbors);
+    return ownerKey === undefined || isIntact(stateOf(ownerKey), owner.uid) ? undefined : ownerKey;
+  });
+  if (lost.length === 0 || lost.includes(undefined)) return undefined;
+  const advice = mayBeClaimKey(key) && owners[0]!.kind === "Pod" ? `; ${earlierOwnerAdvice}` : "";
+  return `Kubernetes would delete it, because its owner is missing or was replaced: ${shown(lost[0]!)}${advice}`;
+}
+
+/** An API server takes an object under another name for the original, and deleting it then deletes the original's dependents. */
+export function copyProblemOf(source: string, target: string, value: Uint8Array): string | undefined {
+  const { prefix = "" } = (source.startsWith("/") && storedObjectOf(source, value)) || {};
+  const isMisplaced =
+    prefix !== "" && target.startsWith(prefix) && storedObjectOf(target, value) === undefined;
+  return isMisplaced
+    ? `${shown(source)} is a Kubernetes object, whose name and namespace must match its key; choose a destination outside ${shown(prefix)}`
     : undefined;
 }
 

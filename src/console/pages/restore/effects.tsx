@@ -40,7 +40,7 @@ export function Effects(props: {
     ["Skip", of.expired],
     ["Skip", of.modified, "Modified by another client meanwhile"],
     ["Skip", of.lock, "May belong to a lock or an election"],
-    ["Skip", of.withheld, "Kubernetes would delete the object, or erase a volume"],
+    ["Skip", of.withheld, "Unsafe for Kubernetes; see below"],
     ["Skip", of.live, "Leases and events of Kubernetes"],
   ];
   const applying = groups.filter(([, { count }]) => count > 0);
