@@ -73,9 +73,9 @@ test("a namespace is undeleted from the list of recent deletions", async () => {
   expect(await Promise.all(sections.map((one) => one.locator("h2, li").allTextContents()))).toEqual([
     [
       "Recreate 3 keys",
+      "/registry/namespaces/shop",
       "/registry/configmaps/shop/settings",
       "/registry/jobs/shop/import",
-      "/registry/namespaces/shop",
     ],
     ["Skip 1 key", expect.stringMatching(/specs\/shop\/web: its .*10\.96\.0\.7 now belongs to .*proxy/)],
     ["1 caution", "/registry/jobs/shop/import: the Job had not finished, and will run again"],
