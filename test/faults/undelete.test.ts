@@ -83,7 +83,8 @@ async function expectReturns(objects: RelatedObjects, family: Family, bystander:
       expect([...atKill].filter(([object, created]) => atEnd.get(object) !== created)).toEqual([]);
       if (atKill.size > (count * 3) / 4 && attempt < attemptsMax) continue;
       expect(atKill.size).toBeLessThanOrEqual((count * 3) / 4);
-      expect(atKill.has(family.root)).toBe(false);
+      // A definition is written first, and a namespace last.
+      expect(atKill.has(family.root)).toBe(family.root.key.includes("/customresourcedefinitions/"));
       expect(exitCode).not.toBe(0);
       break;
     }

@@ -117,9 +117,11 @@ export class SecureCluster extends ManagedCluster {
     });
   }
 
-  /** Runs a command against the running members. Later flags override the secret and the endpoints. */
+  /** Runs a command against the running members. A flag in `more` replaces the secret or the endpoints. */
   async run(words: string, ...more: string[]): Promise<{ code: number; out: string; error: string }> {
-    const connection = [`--cluster-secret-file=${this.secretFile}`, `--endpoints=${this.endpoints}`];
+    const connection = [`--cluster-secret-file=${this.secretFile}`, `--endpoints=${this.endpoints}`].filter(
+      (flag) => !more.some((word) => word.split("=")[0] === flag.split("=")[0]),
+    );
     const child = Bun.spawn([...keelsonCommand(), ...words.split(" "), ...connection, ...more], {
       stdin: "ignore",
       stderr: "pipe",
