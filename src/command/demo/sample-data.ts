@@ -13,6 +13,7 @@ export const nodeCount = 12;
 /** The sample data includes the deletion of this namespace, so that the user has something to undelete. */
 export const deletedNamespace = "billing";
 
+/** There is no `kube-system`, because a restore would take that for a control plane whose controllers it must pause. */
 const replicasByApp = {
   "shop/checkout": 4,
   "shop/cart": 6,
@@ -24,8 +25,8 @@ const replicasByApp = {
   "payments/fraud-check": 5,
   "monitoring/prometheus": 2,
   "monitoring/grafana": 1,
-  "kube-system/coredns": 2,
-  "kube-system/ingress": 3,
+  "platform/coredns": 2,
+  "platform/ingress": 3,
 };
 
 const json = (value: object): string => JSON.stringify(value, undefined, 2);
@@ -112,6 +113,6 @@ export function nodeLease(index: number): Write {
 }
 
 export function controllerLease(round: number): Write {
-  const name = round % 2 === 0 ? "kube-scheduler" : "kube-controller-manager";
-  return objects.lease(`kube-system/${name}`, "control-1", 15);
+  const name = round % 2 === 0 ? "ingress-controller" : "cert-manager";
+  return objects.lease(`platform/${name}`, "control-1", 15);
 }

@@ -77,7 +77,7 @@ export class Workload {
       );
     repeatWrite("kubelet", 10_000 / nodeCount, (round) => nodeLease(round % nodeCount));
     repeatWrite("kubelet", 60_000 / nodeCount, (round) => node(round % nodeCount));
-    repeatWrite("kube-scheduler", 1_000, controllerLease);
+    repeatWrite("ingress-controller", 1_000, controllerLease);
     this.#repeat("kube-scheduler", 2_000, (client, options, round) =>
       client.call("range", prefixRange(`/registry/pods/${namespaces[round % namespaces.length]}/`), options),
     );

@@ -75,6 +75,13 @@ test("a renewal during a write is not mistaken for a conflict", async () => {
   expect([attempts > 1, tally.written, tally.skipped]).toEqual([true, 1, 0]);
 });
 
+test("a run fails if a client keeps overwriting a Lease", async () => {
+  const store = controlPlane();
+  const timer = setInterval(() => lead(store, scheduler), durationMs / 2);
+  using _ = { [Symbol.dispose]: () => clearInterval(timer) };
+  await expect(write(store, { [deployment]: {} })).rejects.toThrow("keeps overwriting the Lease");
+});
+
 test("two runs at once both finish", async () => {
   const store = controlPlane();
   const runs = await Promise.all(["a", "b"].map((name) => write(store, { [deployment + name]: {} })));

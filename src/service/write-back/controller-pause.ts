@@ -22,6 +22,8 @@ const unusedMs = 5 * 60_000;
 const renewalMsMax = 1_000;
 /** How long the store may be unavailable while a run waits. In K3s, etcd restarts together with the controllers. */
 const outageMsMax = 60_000;
+/** A candidate can win a race, and replacing the store overwrites the Leases. More losses mean that the election is not obeyed. */
+const lossesMax = 5;
 const pollMs = 50;
 
 interface LeaderLease {
@@ -101,6 +103,7 @@ export class ControllerPause implements AsyncDisposable {
   #held: { readonly revision: bigint; readonly sinceMs: number; readonly isSettled: boolean } | undefined;
   #updating: Promise<void> | undefined;
   #outage: { readonly sinceMs: number; readonly error: unknown } | undefined;
+  #losses = 0;
   #timer: Timer | undefined;
 
   /** `checkpoint` throws once the run is canceled. */
@@ -150,6 +153,10 @@ export class ControllerPause implements AsyncDisposable {
       if (this.#held?.isSettled === true && this.#outage === undefined) return this.#held.revision;
       if (this.#outage !== undefined && performance.now() - this.#outage.sinceMs > outageMsMax)
         throw this.#outage.error;
+      if (this.#losses > lossesMax)
+        throw new Error(
+          `another client keeps overwriting the Lease ${this.#keys.map(shown).join(" or ")}; stop that client first`,
+        );
       await this.checkpoint();
     }
   }
@@ -167,7 +174,10 @@ export class ControllerPause implements AsyncDisposable {
   async #takeOrRenew(): Promise<void> {
     const versions = await this.store.read(this.#keys, true);
     const records = await Promise.all(versions.map(async (one) => one && leaderRecordOf(one.value)));
-    if (records.some((record) => record?.holder !== this.#holder)) this.#held = undefined;
+    if (this.#held !== undefined && records.some((record) => record?.holder !== this.#holder)) {
+      this.#held = undefined;
+      this.#losses++;
+    }
     const isHeldByOtherRun = records.some(
       (record) =>
         record !== undefined &&
