@@ -116,6 +116,11 @@ function untilSettingsAgree(): Promise<void> {
 /** Accepts "slow", which a busy machine can cause. The reasons are checked too. */
 async function expectHealthyOrSlow(program: readonly string[], warnings: string[] = []): Promise<void> {
   await untilSettingsAgree();
+  // The removal of an old data key reports this until the next segment of the log is archived.
+  await until(
+    "no job waits for the log archive",
+    async () => !JSON.stringify(await overview()).includes("not archived yet"),
+  );
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
   const reasons = reasonsBesidesSlowness(verdict);
