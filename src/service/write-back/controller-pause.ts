@@ -90,8 +90,8 @@ export function pauseNotesOf(plan: PausePlan, waits = 1): string[] {
   const components = listOf(plan.leases.map(({ component }) => component));
   return [
     `${components} will restart, so that no controller acts on outdated caches. This adds about ${written(spanOf(waits * durationMsOf(plan)))}. ` +
-      "Running pods are not affected, but none are created or scheduled until then. The kubelet delays a restart that closely follows another. In K3s, the whole server restarts.",
-    "Operators and other controllers are not paused. Restart any that ignore the written objects.",
+      "Running pods are not affected, but none are created or scheduled meanwhile. The kubelet delays a restart that closely follows another. In K3s, the whole server restarts. " +
+      "Operators and other controllers are not paused. Restart any that ignore the written objects.",
   ];
 }
 

@@ -45,17 +45,19 @@ export function Effects(props: {
   ];
   const applying = groups.filter(([, { count }]) => count > 0);
   return (
-    <div class="restore-effects">
-      {applying.map(([verb, group, help = verbs[verb].help]) => (
-        <Effect preview={preview} verb={verb} of={group} help={help} />
-      ))}
-      <p class="muted">
-        {applying.length === 0
-          ? "No keys differ from the restore point."
-          : `Unchanged: ${plural(unchanged, "key")}.`}
-      </p>
+    <>
+      <div class="restore-effects">
+        {applying.map(([verb, group, help = verbs[verb].help]) => (
+          <Effect preview={preview} verb={verb} of={group} help={help} />
+        ))}
+        <p class="muted">
+          {applying.length === 0
+            ? "No keys differ from the restore point."
+            : `Unchanged: ${plural(unchanged, "key")}.`}
+        </p>
+      </div>
       <Warnings of={props.of.notes} />
-    </div>
+    </>
   );
 }
 
