@@ -87,7 +87,7 @@ export async function planWrites(
   const read = keyReader(access);
   const first: PlannedKey[] = [];
   const [writes, objects] = [new PackedWrites(), new FoundObjects()];
-  const skips = { kept: 0, live: 0, modified: 0, expired: 0, lock: 0 };
+  const skips = { kept: 0, modified: 0, expired: 0, lock: 0 };
 
   /** Counts a key, and lists it if it is among the first that differ. Returns whether it needs a write. */
   async function tally(wanted: Wanted, current: KeyValue | undefined): Promise<boolean> {

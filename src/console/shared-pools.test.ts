@@ -36,7 +36,7 @@ function planOf(valueBytes: number) {
     skipped: 0,
     conflicts: 0,
     detached: 0,
-    skips: { kept: 0, live: 0, modified: 0, expired: 0, lock: 0 },
+    skips: { kept: 0, modified: 0, expired: 0, lock: 0 },
     bytes: 0,
   };
   return {

@@ -229,8 +229,8 @@ const undoChanges = operation({
       await sidesOf(access, prefix, body.from, body.to),
       keys?.map(fromBinaryString),
     );
-    const { modified, expired, live, lock } = plan.skips;
-    return apply(access, prefix, { ...plan, skipped: modified + expired + live, locks: lock }, body.dryRun);
+    const { modified, expired, lock } = plan.skips;
+    return apply(access, prefix, { ...plan, skipped: modified + expired, locks: lock }, body.dryRun);
   },
 });
 

@@ -5,7 +5,6 @@
 import { toBinaryString } from "../../base/bytes";
 import type { KeyValue } from "../../proto/gen/etcd/kv_pb";
 import { mayBeLock } from "../../state/restore/lock-rule";
-import { isExpiringKey } from "../../values/kubernetes/write-rules";
 import { batchesOf, type Many } from "../kv/batches";
 import type { Current, ReadableStore } from "./store";
 import type { Skip, Step } from "./step";
@@ -73,13 +72,12 @@ export async function* planRevert(
   async function stepOf({ key, old, base, isModified }: Change, now: Current | undefined): Promise<Step> {
     // Copies the bytes, which would otherwise keep the whole response that they came in alive.
     const step = { key: new Uint8Array(key), value: old && new Uint8Array(old.value), base };
-    const name = toBinaryString(key);
-    if (old === undefined && keepsAdded) return { ...step, skip: "kept" };
+    const skip = (reason: Skip): Step => ({ ...step, skip: reason });
+    if (old === undefined && keepsAdded) return skip("kept");
     const isChanged = isModified === true || (now?.modRevision ?? 0n) !== base;
     if (keepsLease && now !== undefined && !isChanged) return { ...step, lease: now.lease };
-    const skip = (reason: Skip): Step => ({ ...step, skip: isExpiringKey(name) ? "live" : reason });
-    if (mayBeLock(name, old?.lease, now?.lease)) return skip("lock");
-    if (isChanged) return { ...step, skip: "modified" };
+    if (mayBeLock(toBinaryString(key), old?.lease, now?.lease)) return skip("lock");
+    if (isChanged) return skip("modified");
     const lease = old?.lease ?? 0n;
     if (await leases.getOrInsertComputed(lease, (id) => store.hasLease(id, isAlone)))
       return { ...step, lease };

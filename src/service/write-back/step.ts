@@ -3,7 +3,7 @@ import type { Described } from "../../values/kubernetes/write-rules";
 import type { Write } from "../kv/batches";
 import type { Outcome } from "./tally";
 
-export type Skip = Extract<Outcome, "kept" | "live" | "modified" | "expired" | "lock">;
+export type Skip = Extract<Outcome, "kept" | "modified" | "expired" | "lock">;
 
 export interface Step extends Write {
   /** Set if the key is not written. */

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { slowTest } from "../../../test/tools/slow-test";
 import { definitionKey, type ObjectFields, objectJson, TestStore } from "../undelete/test-support";
+import { planRevert } from "./revert";
 import { stepsFor, watched } from "./test-support";
 import { WriteBack } from "./write-back";
 
@@ -263,4 +264,23 @@ test("beside an API server, an object needs its namespace", async () => {
     written(wanted, undefined, storeWith({ "/custom/namespaces/kube-system": {} }));
   expect(Object.keys((await run({ [map]: {} })).withheld)).toEqual([map]);
   expect((await run({ [map]: {}, "/custom/namespaces/shop": {} })).tally.written).toBe(2);
+});
+
+test("a claim that is being bound is not deleted", async () => {
+  const store = storeWith({ [claim]: {}, [volume]: volumeWith("Delete") });
+  expect(Object.keys((await written({ [claim]: undefined }, undefined, store)).withheld)).toEqual([claim]);
+});
+
+test("an expired event is no failure, but an ordinary key at such a path is", async () => {
+  const [event, ordinary] = ["/custom/events/shop/a", "/app/events/2030/a"];
+  const changes = [
+    [event, objectJson(event)],
+    [ordinary, "1"],
+  ].map(([name, value]) => {
+    const key = Buffer.from(name!);
+    return { key, old: { key, value: Buffer.from(value!), lease: 7n }, base: 0n };
+  });
+  const store = new TestStore().writable();
+  const { groups } = await new WriteBack(store).write(planRevert(changes, store));
+  expect([groups.live.first, groups.expired.first]).toEqual([[event], [ordinary]]);
 });

@@ -2,7 +2,7 @@
 import { pacer } from "../../api/pacer";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
 import { StoreError } from "../../base/errors";
-import { isLease, phases } from "../../values/kubernetes/write-rules";
+import { isExpiring, isLease, type ObjectChange, phases } from "../../values/kubernetes/write-rules";
 import { isRefused, withinRate } from "../../client/within-rate";
 import {
   batchBytesMax,
@@ -108,8 +108,7 @@ export class WriteBack<Target extends ReadableStore = Store> {
       for (const step of batch) {
         const changes = changesByStep?.get(step) ?? [];
         for (const { after } of changes) if (after !== undefined) this.#dependencies.locate(after);
-        const changesLease = step.base !== 0n && changes.length === 1 && isLease(changes[0]!);
-        const skip = changesLease && step.skip !== "kept" ? "live" : step.skip;
+        const skip = isLive(step, changes) ? "live" : step.skip;
         if (skip !== undefined) this.#count(skip, step);
         else if (changes.length === 0) yield step;
         else
@@ -236,6 +235,12 @@ export class WriteBack<Target extends ReadableStore = Store> {
     this.tally.count(outcome, write.key, reason);
     this.options.onProgress?.();
   }
+}
+
+/** Whether the key is a Lease or an event, which keeps its current state without counting as a failure. */
+function isLive({ key, base, skip }: Step, changes: readonly ObjectChange[]): boolean {
+  if (skip === "lock" || skip === "expired") return isExpiring(toBinaryString(key), changes);
+  return skip !== "kept" && base !== 0n && changes.length === 1 && isLease(changes[0]!);
 }
 
 const isApplied = ({ value, lease = 0n }: Write, now: Current | undefined): boolean =>

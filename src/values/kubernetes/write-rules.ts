@@ -8,6 +8,7 @@ import {
   mayBeVolumeKey,
   namespaceKey,
   servicesFolder,
+  volumeKey,
   workloadKey,
 } from "./key-paths";
 import { type Details, detailsOf } from "./object-details";
@@ -50,9 +51,9 @@ export const isLease = (change: ObjectChange): boolean =>
   objectOf(change).type === "Lease.coordination.k8s.io" ||
   (objectOf(change).isEncrypted && /\/leases\/[^/]+\/[^/]+$/.test(change.key));
 
-/** API servers attach these keys to leases, although they are not locks. */
-export const isExpiringKey = (key: string): boolean =>
-  /^\/.+\/(?:masterleases|events\/[^/]+)\/[^/]+$/.test(key);
+/** Events and the registrations of API servers have an etcd lease, but are not locks. */
+export const isExpiring = (key: string, changes: readonly ObjectChange[]): boolean =>
+  changes.length > 0 || /^\/.+\/masterleases\/[^/]+$/.test(key);
 
 /** What is known about other objects. */
 export interface Neighbors {
@@ -64,12 +65,13 @@ export interface Neighbors {
 /** Returns a key as it is after the writes. */
 type StateOf = (key: string) => Described | undefined;
 
-/** The Services that may have the object's address, and the claims that it may own. */
+/** The Services that may have the object's address, the claims that it may own, and the volumes of a claim. */
 export function foldersToCheckOf(change: ObjectChange): string[] {
   const { prefix, namespace } = objectOf(change);
   return [
     ...(change.after?.details?.addresses === undefined ? [] : [servicesFolder(prefix)]),
     ...(change.exists && namespace !== "" ? [claimKey(prefix, namespace, "")] : []),
+    ...(change.exists && mayBeClaimKey(change.key) ? [volumeKey(prefix, "")] : []),
   ];
 }
 
@@ -79,6 +81,7 @@ const ownerTag = ({ prefix, namespace }: StoredObject, kind: string, name: strin
 export function tagsOf({ key, object, details }: Described): string[] {
   if (object === undefined) return [];
   if (mayBeClaimKey(key)) return object.owners.map(({ kind, name }) => ownerTag(object, kind, name));
+  if (details?.neededClaimKey !== undefined) return [details.neededClaimKey];
   return (details?.addresses ?? []).map((address) => object.prefix + address);
 }
 
@@ -100,6 +103,12 @@ function lostClaimsOf(change: ObjectChange, { byTag }: Neighbors): Described[] {
   return (owned ?? []).filter((claim) => !claim.object!.owners.some(({ uid }) => isIntact(after, uid)));
 }
 
+/** While a claim is being bound, its volume already names it, but the claim does not name the volume yet. */
+const volumeKeysOf = ({ key, details }: Described, { byTag }: Neighbors): string[] =>
+  [details?.volumeKey, ...(byTag.get(key) ?? []).map((volume) => volume.key)].filter(
+    (one) => one !== undefined,
+  );
+
 function ownerKeyOf(
   owner: Owner,
   { prefix, namespace }: StoredObject,
@@ -114,7 +123,7 @@ export function neededKeysOf(change: ObjectChange, neighbors: Neighbors): string
   return [
     ...(object?.owners.map((owner) => ownerKeyOf(owner, object, neighbors)) ?? []),
     details?.neededClaimKey,
-    ...lostClaimsOf(change, neighbors).map((claim) => claim.details?.volumeKey),
+    ...lostClaimsOf(change, neighbors).flatMap((claim) => volumeKeysOf(claim, neighbors)),
     ...rivalsOf(change, neighbors).map(({ key }) => key),
   ].filter((key) => key !== undefined);
 }
@@ -159,12 +168,15 @@ export function problemOf(change: ObjectChange, neighbors: Neighbors, stateOf: S
 
 /** A volume with the reclaim policy `Delete` is erased once its claim is gone. */
 function volumeProblemOf(change: ObjectChange, neighbors: Neighbors, stateOf: StateOf): string | undefined {
-  for (const { key, object, details } of lostClaimsOf(change, neighbors)) {
+  for (const claim of lostClaimsOf(change, neighbors)) {
+    const { key, object } = claim;
     if (object!.isEncrypted)
       return "the current claim is encrypted, so Kubernetes might erase its volume; delete it with kubectl first";
-    const volume = details?.volumeKey === undefined ? undefined : stateOf(details.volumeKey);
-    const isBound = volume?.details?.neededClaimKey !== undefined && volume.details.claimUid === object!.uid;
-    if (isBound || volume?.object?.isEncrypted === true)
+    const isErased = (one: Described | undefined): boolean =>
+      one?.object?.isEncrypted === true ||
+      (one?.details?.neededClaimKey !== undefined && one.details.claimUid === object!.uid);
+    const volume = volumeKeysOf(claim, neighbors).map(stateOf).find(isErased);
+    if (volume !== undefined)
       return `Kubernetes would erase the volume of the current claim ${shown(key)}; first set the reclaim policy of ${shown(volume.key)} to Retain`;
   }
   const { neededClaimKey, claimUid } = change.after?.details ?? {};

@@ -243,7 +243,7 @@ export const previewUndo: Action = {
     const sides = { prefix, before, after };
     const keys = form.text("undo") === "all" ? undefined : targetsOf(form).keys;
     const plan = await planUndo(request, sides, keys);
-    const { modified: newer, expired, lock, live } = plan.skips;
+    const { modified: newer, expired, lock } = plan.skips;
     const restore = `restore${revOption(request, sides)}`;
     const guards = await guardsOf(request, prefix, plan.writes);
     const commandWith = (flags: string) =>
@@ -254,7 +254,6 @@ export const previewUndo: Action = {
       newer > 0 && `${plural(newer, "key")} modified after revision ${after.revision}`,
       expired > 0 && `${plural(expired, "key")} with an expired or inaccessible lease`,
       lock > 0 && skippedLocksText(lock),
-      live > 0 && `${plural(live, "key")} that Kubernetes lets expire`,
     ].filter(Boolean);
     const content = planContent(request, plan, {
       guards,
