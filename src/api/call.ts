@@ -32,8 +32,6 @@ export interface Call {
   readonly trace?: Trace | undefined;
   /** The header `keelson-confirm`: the protected prefixes in which the call may delete ranges. */
   readonly confirm?: string | undefined;
-  /** The call copies keys back from a snapshot, so neither a quota nor --max-request-bytes refuses it. */
-  readonly isRestore?: boolean;
   /**
    * The idempotency key and request hash. A write that has them is applied only once, even if it is sent
    * again.

@@ -96,7 +96,17 @@ function showResult(session: Session, verb: Verb, counts: Counts, revision: bigi
   });
 }
 
-async function transfer(session: Session, verb: Verb): Promise<void> {
+/** Also adds each write to `list`, without its value. Source keys are copied, so that they do not keep their page in memory. */
+async function* listedIn(list: Write[], writes: AsyncIterable<Write>): AsyncGenerator<Write> {
+  for await (const write of writes) {
+    const source = write.source && { ...write.source, key: Buffer.from(write.source.key) };
+    list.push({ ...write, value: bytesOf(""), ...(source && { source }) });
+    yield write;
+  }
+}
+
+/** Checks the command line, and returns the source and the destination. */
+function argumentsOf(session: Session, verb: Verb): { from: string; to: string; overlaps: boolean } {
   const { line } = session;
   const [from, to] = session.exactly(2, `${verb} requires a source and a destination`);
   session.requireFormat("simple", "json");
@@ -107,6 +117,13 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
   const overlaps = isPrefix && (from.startsWith(to) || to.startsWith(from));
   if (verb === "rename" && overlaps)
     throw badArguments("the source and destination prefixes overlap; rename to a temporary prefix first");
+  return { from, to, overlaps };
+}
+
+async function transfer(session: Session, verb: Verb): Promise<void> {
+  const { line } = session;
+  const { from, to, overlaps } = argumentsOf(session, verb);
+  const [isPrefix, matches] = [line.isOn("prefix"), matcherOf(line)];
   const {
     kvs: [taken],
     header,
@@ -136,24 +153,12 @@ async function transfer(session: Session, verb: Verb): Promise<void> {
   if (total > 1 || line.isOn("dry-run")) await checkQuotas(session, verb, from, to);
   const store = new RemoteStore(session);
   const planned: Write[] = [];
-  async function* listed(): AsyncGenerator<Write> {
-    for await (const write of writes()) {
-      // The list needs no values, and copies the keys so that they do not keep their page in memory.
-      const { source } = write;
-      planned.push({
-        ...write,
-        value: bytesOf(""),
-        ...(source && { source: { ...source, key: Buffer.from(source.key) } }),
-      });
-      yield write;
-    }
-  }
   const advice = overlaps
     ? "; the prefixes overlap, so repeating the command would give a different result"
     : `; run the command again with --${line.isOn("overwrite") ? "overwrite" : "skip-existing"} to continue`;
   // A compaction would destroy the values of source keys that were overwritten before they were read.
   const tally = line.isOn("dry-run")
-    ? await new WriteBack(store).forecast(listed())
+    ? await new WriteBack(store).forecast(listedIn(planned, writes()))
     : await applyAll(store, overlaps ? await Array.fromAsync(writes()) : writes(), {
         total,
         verb: participle,

@@ -16,6 +16,7 @@ export interface Author {
   readonly trace?: Trace | undefined;
   readonly idempotency?: Idempotency | undefined;
   readonly canceled?: boolean;
+  /** The write belongs to a restore or an undelete, so neither a quota nor --max-request-bytes refuses it. */
   readonly isRestore?: boolean;
   /** The member has built the write and bounded its size, so the limit on clients' requests does not apply. */
   readonly isBounded?: boolean;

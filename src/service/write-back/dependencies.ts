@@ -2,17 +2,15 @@
 import { pacer } from "../../api/pacer";
 import { toBinaryString } from "../../base/bytes";
 import { mayBeClaimKey } from "../../values/kubernetes/key-paths";
+import { needsPause, prefixesOf } from "../../values/kubernetes/pause-rules";
+import { jointPhaseOf, phaseOf } from "../../values/kubernetes/write-order";
 import {
   checkedKeysOf,
   describe,
   foldersToCheckOf,
   type Described,
-  jointPhaseOf,
   neededKeysOf,
-  needsPause,
   type ObjectChange,
-  phaseOf,
-  prefixesOf,
   problemOf,
   tagsOf,
 } from "../../values/kubernetes/write-rules";

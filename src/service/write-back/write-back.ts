@@ -2,7 +2,8 @@
 import { pacer } from "../../api/pacer";
 import { emptyBytes, toBinaryString } from "../../base/bytes";
 import { StoreError } from "../../base/errors";
-import { isExpiring, isLease, type ObjectChange, phases } from "../../values/kubernetes/write-rules";
+import { isExpiring, isLease, type ObjectChange } from "../../values/kubernetes/write-rules";
+import { phases } from "../../values/kubernetes/write-order";
 import { isRefused, withinRate } from "../../client/within-rate";
 import {
   batchBytesMax,

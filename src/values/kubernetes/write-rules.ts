@@ -1,24 +1,17 @@
-/** Which writes of objects are safe, in which order, and which of them need the controllers to be paused. */
+/** Which writes of objects are safe, and which other objects that depends on. */
 import { fromBinaryString } from "../../base/bytes";
 import { plainLine } from "../visible";
 import {
   claimKey,
   lastSegmentOf,
   mayBeClaimKey,
-  mayBeVolumeKey,
   namespaceKey,
   servicesFolder,
   volumeKey,
   workloadKey,
 } from "./key-paths";
 import { type Details, detailsOf } from "./object-details";
-import {
-  definitionType,
-  namespaceType,
-  type Owner,
-  type StoredObject,
-  storedObjectOf,
-} from "./stored-object";
+import { type Owner, type StoredObject, storedObjectOf } from "./stored-object";
 
 /** One version of a key. `object` is undefined if the value is not a Kubernetes object. */
 export interface Described {
@@ -42,7 +35,7 @@ export interface ObjectChange {
   readonly after: Described | undefined;
 }
 
-const objectOf = ({ before, after }: ObjectChange): StoredObject => (after?.object ?? before?.object)!;
+export const objectOf = ({ before, after }: ObjectChange): StoredObject => (after?.object ?? before?.object)!;
 
 export const shown = (key: string): string => plainLine(fromBinaryString(key));
 
@@ -209,55 +202,4 @@ export function copyProblemOf(source: string, target: string, value: Uint8Array)
   return isMisplaced
     ? `${shown(source)} is a Kubernetes object, whose name and namespace must match its key; choose a destination outside ${shown(prefix)}`
     : undefined;
-}
-
-/** Objects are written in this order, unless {@link neededKeysOf} requires another one. */
-export const phases = {
-  /** The API server must serve a custom resource before an object names it as its owner. */
-  definitions: 0,
-  readable: 1,
-  /** Their owners and claims are unknown, and may be among the earlier ones. */
-  encrypted: 2,
-  volumes: 3,
-  /** Until a namespace exists, nobody can create objects in it that take the place of the restored ones. */
-  namespaces: 4,
-  /** By then, no restored object refers to a deleted owner. */
-  deletions: 5,
-} as const;
-
-export function phaseOf({ key, after }: ObjectChange): number {
-  if (after?.object === undefined) return phases.deletions;
-  const { type, isEncrypted } = after.object;
-  if (type === definitionType) return phases.definitions;
-  if (type === namespaceType) return phases.namespaces;
-  if (mayBeVolumeKey(key)) return phases.volumes;
-  return isEncrypted ? phases.encrypted : phases.readable;
-}
-
-/** The phase of objects that are written together. What a namespace owns waits for it. */
-export function jointPhaseOf(own: ReadonlySet<number>): number {
-  return own.has(phases.namespaces) && !own.has(phases.definitions) ? phases.namespaces : Math.min(...own);
-}
-
-/** The kinds that controllers remember or that have dependents. They are recognized by key, which is never encrypted. */
-const rememberedKey = new RegExp(
-  "/(?:namespaces|minions|persistentvolumes)/[^/]+$|" +
-    "/(?:persistentvolumeclaims|resourceclaims|pods|services/specs|services/endpoints|endpointslices|" +
-    "deployments|replicasets|statefulsets|daemonsets|controllers|jobs|cronjobs)/[^/]+/[^/]+$",
-);
-
-/** Whether a running controller could ignore or undo the change. `isAlone`: no other object is written. */
-export function needsPause(change: ObjectChange, isAlone: boolean): boolean {
-  const { owners, isEncrypted } = objectOf(change);
-  return owners.length > 0 || rememberedKey.test(change.key) || (isEncrypted && !isAlone);
-}
-
-/** The `--etcd-prefix` of the object's API server. The key of an encrypted object allows several. */
-export function prefixesOf(change: ObjectChange): string[] {
-  const { prefix } = objectOf(change);
-  if (prefix !== "") return [prefix];
-  const segments = change.key.split("/");
-  return [2, 3, 4].flatMap((count) =>
-    count < segments.length ? `${segments.slice(0, -count).join("/")}/` : [],
-  );
 }
