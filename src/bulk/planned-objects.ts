@@ -15,7 +15,7 @@ import type { ServiceAccess } from "./store";
 
 /** Each object takes about a kilobyte while it is written, which must fit into the memory of its request. */
 const objectsMax = 50_000;
-/** Past this, further owners are checked only if they are workloads, whose keys can be derived. */
+/** Limits `PlannedObjects.unwritten`. Owners beyond the limit are checked only if their key can be derived from their kind. */
 const unwrittenBytesMax = 16 * 1024 * 1024;
 
 export interface PlannedWrites {
@@ -35,7 +35,7 @@ export function* stepsOf(writes: WriteList, unwritten: Iterable<Write> = []): Ge
   yield* writes;
 }
 
-/** How many of the writes the rules for objects will skip. */
+/** The number of writes that will be skipped as unsafe for Kubernetes. */
 export const withheldOf = ({ writes, objects }: PlannedWrites): number =>
   writes.length - (objects?.forecast.written ?? writes.length);
 

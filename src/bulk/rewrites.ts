@@ -90,7 +90,7 @@ export async function planUndo(
   return planWrites(access, steps, true, { isUndo: true });
 }
 
-/** Plans the step of `planVersion`. */
+/** Builds a plan from the single step that `planVersion` returns. */
 export const planStep = (access: ServiceAccess, step: Step): Promise<WritePlan> =>
   planWrites(access, [step], true, { isUndo: true });
 

@@ -20,7 +20,7 @@ export interface WriteJobResult extends ObjectsResult {
   /** The number of keys that were skipped because they changed after the plan was made. */
   readonly conflicts: number;
   readonly firstConflicts: readonly string[];
-  /** The number of keys that the plan left out, unless the response reports them, or whose lease has expired since, and Leases. */
+  /** Counts keys whose lease has expired, Kubernetes Leases, and the keys in `WriteJobOptions.skipped`. */
   readonly skipped?: number;
   readonly revision: string;
 }

@@ -84,7 +84,7 @@ function sections(): Record<string, readonly Row[]> {
       ["Running jobs per member", pool("service/jobs.ts")],
       ["Backup destinations", limit("config/backups/schedule.ts", "destinationsMax")],
       ["Backup recipients", limit("base/crypto/age/keys.ts", "recipientsMax")],
-      ["Restores of keys that a member can undo", limit("service/restore/key-restores.ts", "rememberedMax")],
+      ["Undoable key restores per member", limit("service/restore/key-restores.ts", "rememberedMax")],
       ["Open restore previews per member", limit("service/restore/previews.ts", "previewsMax")],
       ["Idle time of a restore preview", limit("service/restore/previews.ts", "unusedMsMax")],
       [

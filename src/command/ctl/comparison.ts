@@ -16,9 +16,9 @@ const reportedKeys = 16;
 /** The first page is small, because it is wasted effort if all keys differ. */
 const firstPageKeys = 128;
 const pageKeys = 1_000;
-/** Reading both sides is faster than asking the member while one of this many keys differs. */
+/** Range reads are faster than `GET /keys/diff` if at least one in this many keys differs. */
 const keysPerChangeMax = 8;
-/** How many keys are read from both sides before that is first judged. */
+/** The number of keys that are sampled with range reads before the method is chosen again. */
 const probedKeys = 60;
 
 export type Pair = Pick<KeyValue, "key" | "value" | "createRevision" | "modRevision" | "version" | "lease">;
@@ -171,7 +171,7 @@ export async function* changesBetween(
     yield* page?.changes ?? [];
     const rest: Uint8Array | undefined = page === undefined ? start : page.next;
     if (rest === undefined) return;
-    // Each key costs one credit, and each change earns some. Without credit, the member continues.
+    // Each key costs one credit, and each change adds some. At zero, changes are sparse, so the member is asked again.
     let credit = probedKeys;
     [start, total] = [undefined, done];
     for await (const pair of pairsOf(counted(points[0], rest), counted(points[1], rest))) {

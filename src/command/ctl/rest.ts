@@ -57,7 +57,7 @@ export function getJson<Path extends PathOf<"GET">>(
 }
 
 /**
- * For an operation that only saves work. Resolves with undefined if it fails for any reason, as it does with etcd. The
+ * Calls an operation that is only an optimization. Resolves with undefined if it fails for any reason, as it does with etcd. The
  * caller then uses etcd's API, which reports a real problem in the usual words.
  */
 export async function getIfServed<Path extends PathOf<"GET">>(

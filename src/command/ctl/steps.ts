@@ -60,7 +60,7 @@ export function applyAll(
   });
 }
 
-/** Throws unless the run was a plain success. `skipped` is the number of wanted keys that were not written. */
+/** Fails with exit code 3 if keys were skipped, or controllers must be restarted. `skipped` is the number of wanted keys that were not written. */
 export function requireComplete(tally: Tally, skipped: number, verb: string): void {
   const warnings = objectWarnings(tally.objectsResult);
   for (const warning of warnings) complain(safe(warning));

@@ -20,7 +20,7 @@ import type { Session } from "./session";
 import { applyAll, checkProtection, confirmWrites, requireComplete, showDryRun, writesAmong } from "./steps";
 import type { RewriteResultJson } from "../../rest/operations/rewrites";
 
-/** A store that has the member revert a key whose old value is too large to send. */
+/** Falls back to `POST /keys/undo` for a key whose old value exceeds the request limit. */
 export class UndoStore extends RemoteStore {
   constructor(
     private readonly session: Session,

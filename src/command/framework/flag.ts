@@ -16,7 +16,7 @@ interface FlagOptions {
   readonly isRequired?: true;
   /** Collects all values of a repeated flag. Otherwise different values are an error. */
   readonly repeats?: true;
-  /** Marks a flag that etcdctl's or etcdutl's command lacks. For their own flags, the last value is used, as there. */
+  /** Marks a flag that etcdctl's or etcdutl's command lacks. A flag that they have keeps its last value if it is repeated. */
   readonly isOurs?: true;
   /** The flags that cannot be given together with this one. */
   readonly conflicts?: readonly string[];

@@ -6,8 +6,8 @@ import type { CommandLine } from "../framework/command-line";
 import type { Flag } from "../framework/flag";
 
 /**
- * Most of these can select other keys in the next run, as `--to-time "5 min ago"` does. Without `--yes`, the user sees
- * what has changed if the preview is gone by then.
+ * A point such as `--to-time "5 min ago"` would select other keys in the next run. `--yes` is omitted so that the user
+ * reviews the changes, in case the kept preview has expired.
  */
 const omittedFlags = new Set(["to", "to-time", "to-revision", "latest", "since", "yes"]);
 

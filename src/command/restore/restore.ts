@@ -234,7 +234,7 @@ class Session {
     return this.#warnOfObjects(copied) || (skipped > 0 ? skippedExitCode : 0);
   }
 
-  /** Returns the exit code. */
+  /** Prints the warnings about Kubernetes, and returns the resulting exit code. */
   #warnOfObjects(result: ObjectsResult): number {
     const warnings = objectWarnings(result);
     for (const warning of warnings) this.call.say(safe(warning));

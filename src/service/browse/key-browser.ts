@@ -81,7 +81,7 @@ export class KeyBrowser {
     return this.member.write({ case: "txn", value: request }, "txn", author);
   }
 
-  /** The store as `call` may read and write it, for `WriteBack`. */
+  /** Returns a store for `WriteBack` that enforces the caller's permissions. */
   storeOf(call: Call): Store {
     return memberStore(this.member, call);
   }

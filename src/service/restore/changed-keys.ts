@@ -6,7 +6,7 @@ import type { MvccStore } from "../../state/mvcc/store";
 import type { ChangedKey } from "../../storage/jobs/comparison";
 import type { RevisionSet } from "./revision-set";
 
-/** The revision that makes an undo skip a key as modified, whenever it has compared. */
+/** Later than any real revision, so an undo always treats a key with this `writtenAt` as modified. */
 export const writtenLater = Number.MAX_SAFE_INTEGER;
 
 const batchKeys = 512;

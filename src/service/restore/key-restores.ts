@@ -30,7 +30,7 @@ class OwnWrites {
     /** Identifies the preview and the keys that are restored from it. */
     readonly order: string,
     readonly resetIndex: number,
-    /** As in `CopyOrder`. */
+    /** The revision of the first comparison. Keys that were written later are skipped. */
     readonly seenRevision: Revision,
   ) {}
 

@@ -25,7 +25,7 @@ export interface RetainedKeys {
   readonly prefix: string;
   /** The moment that retains `revision`. */
   readonly moment?: Moment | undefined;
-  /** Set to undo a restore of keys. Only keys whose last write is in `revisions` then differ from the store. */
+  /** Set to undo a restore of keys. The preview then covers only the keys that were written in `revisions`. */
   readonly undo?: {
     readonly restore: string;
     readonly revisions: RevisionSet;

@@ -109,7 +109,7 @@ interface Held {
   readonly snapshot: OpenedSnapshot;
   /** `StateMachine.resetIndex` when the preview was opened. */
   readonly resetIndex: number;
-  /** The revision of the store at that time. */
+  /** The revision of the store when the preview was opened. */
   readonly openedAt: number;
   usedAtMs: number;
   /** The number of jobs and requests that are using the preview. */
@@ -484,7 +484,7 @@ export class Previews {
 
   /** Predicts from this member's local state what {@link copy} does, or why it is rejected. Needs no leader. */
   async forecast(id: string, wish: CopyWish, call: Call): Promise<Forecast> {
-    // This also creates the index of differing keys.
+    // `level` creates the index of differing keys, which the planner reads.
     const { revision, counts } = await this.level(id, countsQuery(wish.name));
     const seenRevision = Math.min(revision, this.parts.keyRestores.seenRevisionOf(orderNameOf(id, wish)));
     const tally = await this.#tallyOf(id, { ...wish, seenRevision }, call);

@@ -22,7 +22,8 @@ export async function receiveFile(
 ): Promise<void> {
   await using file = await open(path, "wx", 0o600);
   let isDropped = false;
-  // The sender may be stalled, so the space is freed without waiting for the next piece.
+  // The sender may be stalled, so the space is freed without waiting for the next piece. If truncating fails,
+  // the caller still deletes the file.
   const stop = space.onTight(() => {
     isDropped = true;
     file.truncate().catch(() => {});

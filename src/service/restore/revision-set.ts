@@ -19,7 +19,7 @@ export class RevisionSet {
     return ((this.#words.get(Math.floor(revision / wordBits)) ?? 0) & (1 << (revision % wordBits))) !== 0;
   }
 
-  /** The argument with which the constructor makes a copy. */
+  /** Serializes the set, in the form that the constructor accepts. */
   words(): [index: number, bits: number][] {
     return [...this.#words];
   }

@@ -99,7 +99,7 @@ export async function planUndelete(
   };
 }
 
-/** Predicts the writes. `blocker` is a container that would delete one of the keys again. */
+/** Predicts the writes. `blocker` is a terminating namespace or definition that would delete one of the keys again. */
 async function forecast(
   items: readonly Item[],
   present: Present,

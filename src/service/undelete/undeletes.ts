@@ -118,7 +118,7 @@ export class Undeletes {
     });
   }
 
-  /** After a second accident, the user may mean that one. The old versions would then keep the newer ones out. */
+  /** Refuses if the keys were rewritten and deleted again. Resuming would restore old versions, and block an undelete of the newer ones. */
   #refuseIfOutdated({ id }: Preview, call: Call): Promise<void> {
     const { member } = this.parts;
     return this.#use(id, async ({ deletion, items }) => {

@@ -22,7 +22,7 @@ const unusedMs = 5 * 60_000;
 const renewalMsMax = 1_000;
 /** How long the store may be unavailable while a run waits. In K3s, etcd restarts together with the controllers. */
 const outageMsMax = 60_000;
-/** A candidate can win a race, and replacing the store overwrites the Leases. More losses mean that the election is not obeyed. */
+/** A few losses are normal, such as when the store is replaced. More mean that a client ignores the leader election. */
 const lossesMax = 5;
 const pollMs = 50;
 
@@ -35,7 +35,7 @@ interface LeaderLease {
 
 export interface PausePlan {
   readonly leases: readonly LeaderLease[];
-  /** As in `Tally`. */
+  /** A warning for each control plane that cannot be paused. */
   readonly unpaused: readonly string[];
 }
 
@@ -44,7 +44,7 @@ const durationMsOf = ({ leases }: PausePlan): number => Math.max(...leases.map((
 
 export const unpausedText = (controllers: string, reason: string): string =>
   `Keelson could not pause ${controllers}: ${reason}. ` +
-  "Running controllers may ignore or delete the objects. Unless they are stopped during the writes, restart them afterward, and check that the objects still exist.";
+  "Running controllers may ignore or delete the objects. Stop them before the writes, or restart them afterward and verify that the objects still exist.";
 
 /** Finds the Leases of the control planes that use these `--etcd-prefix` values. */
 export async function planPause(store: ReadableStore, prefixes: Iterable<string>): Promise<PausePlan> {
@@ -84,7 +84,7 @@ async function leasesOf(store: ReadableStore, prefix: string): Promise<(LeaderLe
   );
 }
 
-/** What a preview says. `waits` is how often the run waits for the leaders to exit. */
+/** The notes for a preview. `waits` is how often the run waits for the leaders to exit. */
 export function pauseNotesOf(plan: PausePlan, waits = 1): string[] {
   if (plan.leases.length === 0) return [];
   const components = listOf(plan.leases.map(({ component }) => component));

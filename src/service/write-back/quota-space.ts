@@ -41,7 +41,7 @@ export function growthBytesOf({ success }: TxnRequest): number {
   return bytes;
 }
 
-/** Wraps `commit` with a check of the database quota, which starts once much has been written. Small runs are like any other write. */
+/** Wraps `commit` with a check of the database quota, which is skipped until the bytes written approach the free space. */
 export async function checkingSpace(commit: Commit, store: Pick<Store, "space">): Promise<Commit> {
   const spaceBefore = await store.space?.();
   let writtenBytes = 0;

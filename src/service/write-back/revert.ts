@@ -39,7 +39,7 @@ export async function* pairsOf<Item extends Version>(
   }
 }
 
-/** A key that differs between the earlier state and the state with which that was compared. */
+/** A key that differs between the restore point and a later state, called the compared state. */
 export interface Change {
   readonly key: Uint8Array;
   /** Undefined if the key did not exist in the earlier state. */

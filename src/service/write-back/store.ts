@@ -17,7 +17,7 @@ export interface Current {
 /** Returns the revision of the transaction, or undefined if a comparison has failed. */
 export type Commit = (txn: TxnRequest) => Promise<bigint | undefined>;
 
-/** What a plan or a forecast needs. */
+/** The read-only part of a store, which is enough for planning and previews. */
 export interface ReadableStore {
   /** Returns the current version of each key, which is a binary string. Sees every transaction that has returned. */
   read(keys: readonly string[], withValues: boolean): Promise<(Current | undefined)[]>;
