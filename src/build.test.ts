@@ -17,6 +17,7 @@ import {
 import { tmpdir } from "node:os";
 import { basename, dirname, join, relative, resolve } from "node:path";
 import { buildExecutable } from "../test/tools/executable";
+import { isFullLevel } from "../test/tools/level";
 import { isTestFile } from "../test/tools/suites";
 import { deploymentFiles, deploymentKinds } from "./deploy/files";
 
@@ -95,10 +96,11 @@ test("the JIT build is reproducible in another directory, under another name and
 });
 
 // The AOT compiler's output depends on the path of the checkout; see `runtime.md`.
-test("the AOT build is reproducible with other file times, under another name and without test files", async () => {
-  const first = await checksumOfBuild(copyCheckout({ withTests: true }), "first");
-  expect(await checksumOfBuild(copyCheckout({ withTests: false }), "second")).toBe(first);
-});
+if (isFullLevel)
+  test("the AOT build is reproducible with other file times, under another name and without test files", async () => {
+    const first = await checksumOfBuild(copyCheckout({ withTests: true }), "first");
+    expect(await checksumOfBuild(copyCheckout({ withTests: false }), "second")).toBe(first);
+  });
 
 test.each([...deploymentKinds])("the executable contains all deployment files for %s", async (kind) => {
   const directory = join(folder, kind);

@@ -15,10 +15,7 @@ test("an error is identified by its name, regardless of its message and outcome"
   expect(isRefusal(new StoreError(error.code, error.message), "timeout")).toBe(false);
 });
 
-test("the errors that commands of release 0.2.0 recognize by their text are unchanged", () => {
-  expect(refuse("tooManyLogins").message).toBe(
-    "keelson: too many failed logins of this user from this address",
-  );
+test("the error that a standby of the previous release recognizes by its text is unchanged", () => {
   expect(refuse("movingIn").message).toBe(
     "keelson: this cluster is being filled by keelson migrate, and takes writes after the cut-over",
   );

@@ -52,7 +52,6 @@ const resourceExhausted = withCode(GrpcCode.resourceExhausted);
 const failedPrecondition = withCode(GrpcCode.failedPrecondition);
 const aborted = withCode(GrpcCode.aborted);
 const outOfRange = withCode(GrpcCode.outOfRange);
-const unimplemented = withCode(GrpcCode.unimplemented);
 const unavailable = withCode(GrpcCode.unavailable);
 const dataLoss = withCode(GrpcCode.dataLoss);
 const unauthenticated = withCode(GrpcCode.unauthenticated);
@@ -190,11 +189,6 @@ export const refusals = {
   /** Only Keelson has this error. */
   certificateRevoked: unauthenticated(
     'keelson: the client certificate has been revoked; issue a new one with "keelson credentials --client"',
-  ),
-  /** Only Keelson has this error. Some member may run an older release that cannot apply changes of users and roles. */
-  noUsers: unimplemented(
-    "keelson: changing users and roles requires that all members are connected and run a release that " +
-      "supports them",
   ),
   /** The next three errors exist only in Keelson. They concern `keelson migrate`; see `state/migration.ts`. */
   movingIn: failedPrecondition(

@@ -7,7 +7,8 @@
  * level, even if the member knows newer levels.
  *
  * Each constant below names one capability and the level from which it is available. Several capabilities share a level.
- * Give a new capability its own constant, so that every comparison says what it protects.
+ * Give a new capability its own constant, so that every comparison says what it protects. Up to `floorLevel`, only those
+ * remain that decide how stored commands and files are read.
  */
 
 /** The first release (0.1.0). */
@@ -17,8 +18,6 @@ export const firstLevel = 1;
  * set back if an earlier leader's clock was ahead (`state/database/generation.ts`).
  */
 export const timeGoesBackLevel = 2;
-/** From this level, a follower with a full disk asks the leader to execute writes (`member/requests/writes.ts`). */
-export const writesForOthersLevel = 2;
 /** This level adds users, roles and permissions. Every member checks permissions (`state/auth/authorize.ts`). */
 export const usersLevel = 3;
 
@@ -26,12 +25,6 @@ export const usersLevel = 3;
 
 /** The state has named records: replicated values outside the key space (`state/database/named-records.ts`). */
 export const recordsLevel = 4;
-/** A request for a read index carries the follower's term (`member/requests/peer-router.ts`). */
-export const readsWithTermLevel = 4;
-/** A live migration can write into the cluster (`state/migration.ts`). */
-export const migrationLevel = 4;
-/** Users can create moments (named points in time) and make writes with automatic rollback (`state/safeguards/`). */
-export const safeguardsLevel = 4;
 /** The history distinguishes a lease expiry from a client's deletion (`state/history/writers.ts`). */
 export const leaseExpiryWriterLevel = 4;
 
@@ -41,34 +34,14 @@ export const leaseExpiryWriterLevel = 4;
 export const strictAuthLevel = 5;
 /** A password change invalidates the user's existing logins (`state/auth/auth-table.ts`). */
 export const passwordRevisionsLevel = 5;
-/** A console session is valid on every member (`service/auth/shared-sessions.ts`). */
-export const sharedSessionsLevel = 5;
-/** One command changes users, roles and named records together (`state/setup.ts`). */
-export const setupLevel = 5;
 /** Prefixes and users can have quotas, and full pools keep a reserve for other users (`state/quotas/`). */
 export const quotasLevel = 5;
 /** Idempotency keys are scoped to a user (`state/idempotency/stored-results.ts`). */
 export const userIdempotencyLevel = 5;
 /** A transaction is refused if its response or its scans exceed a limit (`state/txn/txn-cost.ts`). */
 export const responseLimitsLevel = 5;
-/** A lease command can require that no key is attached, or that no restore has run since it was proposed. */
-export const leaseConditionsLevel = 5;
-/** The log, the database and the entries that members send each other can be compressed. */
+/** The rows of the database can be compressed. */
 export const compressedDataLevel = 5;
-/** The files in the data directory can be encrypted (`member/encryption/active-key.ts`). */
-export const encryptionAtRestLevel = 5;
-/** The backup schedule can name recipients, for which backups are encrypted (`state/backup-records.ts`). */
-export const encryptedBackupsLevel = 5;
-/** The leader can add, repair and remove members automatically (`member/managed/controller.ts`). */
-export const managedModeLevel = 5;
-/** The leader transfers leadership to a member with a higher priority (`member/membership/leader-priority.ts`). */
-export const leaderPriorityLevel = 5;
-/** A member can relay a call to the other members (`service/relay.ts`). */
-export const relayedCallsLevel = 5;
-/** The cluster can have a name and a color (`state/label-record.ts`). */
-export const clusterLabelLevel = 5;
-/** The cluster reports the version of etcd that this build implements (`member/membership/feature-level.ts`). */
-export const currentEtcdVersionLevel = 5;
 /** The database gets the format number `guardedFormat`. */
 export const guardedFormatLevel = 5;
 
@@ -78,10 +51,6 @@ export const guardedFormatLevel = 5;
 export const singleSignOnLevel = 6;
 /** Byte quotas also count the versions that rollbacks save, and deleted keys over 1 KiB (`state/quotas/growth.ts`). */
 export const retainedBytesLevel = 6;
-/** A restore with users can keep authentication enabled (`member/restore/coordinator.ts`). */
-export const restoreKeepsAuthLevel = 6;
-/** Operators can rotate the data keys (`service/data-key-rotation.ts`). */
-export const dataKeyRotationLevel = 6;
 
 // Level 7 (release 0.5.0)
 
@@ -89,30 +58,10 @@ export const dataKeyRotationLevel = 6;
 export const digestLevel = 7;
 /** Members compare their stored state, and managed mode repairs one that differs (`member/agreement/`). */
 export const storedComparisonLevel = 7;
-/** Every leader honors the members that were added or removed by name (`member/managed/named-change.ts`). */
-export const namedMembersLevel = 7;
 /** A user's credentials can be revoked, and stay revoked after a restore or migration (`state/auth/generations.ts`). */
 export const revocationLevel = 7;
-/** Login tokens are part of the replicated state (`state/auth/token-table.ts`). */
-export const durableTokensLevel = 7;
-/** A member retries a write that was refused only because of an unrelated change of access (`member/member.ts`). */
-export const authRetryLevel = 7;
-/** An issuer can list the scopes that the console requests (`service/setup/sections/issuers.ts`). */
-export const issuerScopesLevel = 7;
-/** The cluster records what the setup file last contained, and the access that it granted (`service/setup/`). */
-export const setupBaselineLevel = 7;
 /** Applying an entry depends on nothing that a backup omits (`backup/omitted-records.ts`). */
 export const exactReplayLevel = 7;
-/** The cluster records verifications and trial restores of its backups (`service/backups/verifier.ts`). */
-export const backupVerificationLevel = 7;
-/** An online restore can install a replayed database without converting it (`service/backups/backups.ts`). */
-export const replayedDatabaseLevel = 7;
-/** A live migration can erase its target and start again (`service/rpc/migration.ts`). */
-export const migrationResetLevel = 7;
-/** The cluster can remove the extra quota that a database inherited from 0.4.0 (`member/housekeeping/conversion.ts`). */
-export const allowanceEndLevel = 7;
-/** A member repeats its checks on request, before another is reported safe to stop (`service/status/stop-check.ts`). */
-export const stopRecheckLevel = 7;
 
 // Level 8 (release 0.7.0)
 
@@ -134,6 +83,8 @@ export const seriesLeaseLevel = 10;
 export const reservedGenerationsLevel = 10;
 /** A promotion can remove the passwords that the source may have replaced (`state/standby/apply.ts`). */
 export const passwordRemovalLevel = 10;
+/** Edits of `--apply-file` are applied, and deleting a user that way revokes no certificate (`service/setup/README.md`). */
+export const agreedSetupLevel = 10;
 
 /**
  * The format number that a database gets once its cluster has reached `guardedFormatLevel`. The schema is that of format 2.
@@ -146,16 +97,14 @@ export const guardedFormat = 3;
 export const newestLevel = 10;
 
 /**
- * The lowest value of `--hold-feature-level`. Lower levels lack parts of authentication, managed mode and the setup file,
- * without which a new cluster may never serve.
+ * The level of the previous release, and the lowest at which a cluster runs. Commands carry at least this version, peers
+ * must support it, and a member is ready only once it has applied it. Lower levels occur only in stored data.
  */
-export const heldLevelMin = 7;
+export const floorLevel = 9;
 
-/** What waits while a lower level is held. Every level above `heldLevelMin` needs an entry. */
+/** What waits while a lower level is held. Every level above the floor needs an entry. */
 export const featuresByLevel: ReadonlyMap<number, string> = new Map([
-  [standbyLevel, "running as a standby cluster"],
-  [receiptsLevel, "detection of old copies of a member's disk"],
-  [restoreKeepsLocksLevel, "replacing the whole store while locks are in use"],
+  [restoreKeepsLocksLevel, "replacing the whole store while locks are in use, and changes to --apply-file"],
 ]);
 
 /**
@@ -175,10 +124,17 @@ export function levelsAt(level: number, levels: FeatureLevels): FeatureLevels {
   return { ...levels, newest: Math.min(supported, Math.max(newest, level)) };
 }
 
-/** The newest level that both members can use. Undefined if their ranges of levels do not overlap. */
-export function commonLevel(a: FeatureLevels, b: FeatureLevels): number | undefined {
-  const newest = Math.min(a.supported ?? a.newest, b.supported ?? b.newest);
-  return newest >= Math.max(a.oldest, b.oldest) ? newest : undefined;
+/** The floor of a member whose release supports `supported`. Tests simulate earlier releases to produce their data. */
+export function floorOf(supported = newestLevel): number {
+  return Math.min(floorLevel, supported);
+}
+
+/** The newest level that both releases support. Undefined if the peer lacks the cluster's level, or stays below the floor. */
+export function commonLevel(peer: FeatureLevels, own: FeatureLevels): number | undefined {
+  const reached = Math.max(peer.oldest, own.oldest);
+  const usable = Math.min(levelsAt(reached, peer).newest, levelsAt(reached, own).newest);
+  if (usable < Math.max(reached, floorOf(own.newest))) return undefined;
+  return Math.min(peer.supported ?? peer.newest, own.supported ?? own.newest);
 }
 
 /**

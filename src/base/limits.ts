@@ -111,6 +111,8 @@ export function memoryLimitsOf(memoryBytes: number) {
     recordCacheBytesMax: Math.min(64 * 1024 ** 2, Math.floor(memoryBytes / 32)),
     /** The console's plans that wait for their confirmation. */
     storedPlanBytesMax: Math.min(256 * 1024 ** 2, Math.floor(memoryBytes / 8)),
+    /** The console's previews, notices and refused forms, which it keeps for the next request. */
+    storedPageBytesMax: Math.min(64 * 1024 ** 2, Math.floor(memoryBytes / 32)),
     /** The buffers of requests that wait for a reservation. This limits their number to half of `openRequestsMax`. */
     requestQueueBytesMax: Math.min(128 * 1024 ** 2, Math.floor(memoryBytes / 16)),
     /** The limit for open REST requests. Watches and lock requests are each counted separately. */
@@ -129,6 +131,7 @@ export const {
   eventMemoryBytesMax,
   recordCacheBytesMax,
   storedPlanBytesMax,
+  storedPageBytesMax,
   requestQueueBytesMax,
   openRequestsMax,
 } = memoryLimitsOf(process.constrainedMemory());

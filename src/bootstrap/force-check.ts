@@ -1,5 +1,4 @@
 /** What happens before and after `--force-new-cluster` takes effect, and to a copy that starts without it. */
-import { recordsLevel } from "../base/feature-level";
 import { hexId } from "../base/ids";
 import type { Rng } from "../base/rng";
 import { isUnspecified, type ServerOptions } from "../config/server-options";
@@ -32,7 +31,7 @@ export async function refuseCopy(
   if (members.length < 2) return;
   const own = members.find(({ ID }) => ID === identity.memberId)?.peerURLs ?? [];
   const elsewhere = own.filter((one) => !listenPeerEndpoints.some(({ url }) => url === one));
-  const original = (await io.askPeers(elsewhere, originalTimeoutMs, true)).find(
+  const original = (await io.askPeers(elsewhere, originalTimeoutMs)).find(
     ({ clusterId, from }) => clusterId === identity.clusterId && from === hexId(identity.memberId),
   );
   if (original === undefined) return;
@@ -92,16 +91,15 @@ export async function recordFork(
   }
 }
 
-/** Replicates the time of a forced recovery in a form that older releases also store. Never rejects. */
+/** Records a forced recovery for the status events, because the lineage does not tell it from a restore. Never rejects. */
 export async function recordStart(member: MemberWith<"propose" | "state">): Promise<void> {
   while (!member.stopping) {
-    const { namedRecords, lineage, featureLevel } = member.state;
+    const { namedRecords, lineage } = member.state;
     const [start, known = []] = [lineage?.starts?.at(-1), namedRecords.get(startsKind, startsName)?.value];
     if (start === undefined || known.some((one) => Bun.deepEquals(one, start))) return;
     const starts = [...known.slice(-ancestorsMax), start];
     const value = namedRecords.changeOf(startsKind, startsName, starts, { byMember: true });
-    if (featureLevel >= recordsLevel) await Promise.allSettled([member.propose({ case: "record", value })]);
-    await member.pause(retryMs);
+    await Promise.allSettled([member.propose({ case: "record", value }), member.pause(retryMs)]);
   }
 }
 

@@ -33,7 +33,7 @@ export interface JoinIo {
     timeoutMs: number,
   ): Promise<ResponseOf<Method>>;
   /** Asks which members run at these peer URLs. The result has only those that answered. */
-  askPeers(urls: readonly string[], timeoutMs: number, needsId?: boolean): Promise<readonly PeerAnswer[]>;
+  askPeers(urls: readonly string[], timeoutMs: number): Promise<readonly PeerAnswer[]>;
   pause(durationMs: number): Promise<void>;
   /** Called before each retry, with the reason why the member cannot join yet. The same reason may be repeated. */
   waiting(reason: string, fields: Readonly<Record<string, unknown>>): void;

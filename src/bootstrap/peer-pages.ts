@@ -23,25 +23,20 @@ export interface PeerAnswer {
   readonly peerUrl: string;
   /** True if the answering member runs etcd, whose peer protocol is not compatible with Keelson's. */
   readonly isEtcd?: boolean;
-  /** Absent up to release 0.5.0. */
+  /** Absent in etcd's answer. */
   readonly logEnd?: LogEnd;
   /** True if an election has shown that its log is an old copy, so that its vote does not count (R18). */
   readonly isOutdated?: true;
   /** Absent up to release 0.8.0. */
   readonly hasMasterKey?: true;
-  /** The hexadecimal id of the answering member. Up to release 0.5.0, it is known only with `needsId`. */
+  /** The hexadecimal id of the answering member. Absent in etcd's answer. */
   readonly from?: string | undefined;
 }
 
 const answerBytesMax = 4 * 1024 ** 2;
 
 /** Requests `/members` from one peer URL. Returns undefined unless a cluster member answers there. */
-async function askPeer(
-  peerUrl: string,
-  timeoutMs: number,
-  tls: ClientTls,
-  needsId: boolean,
-): Promise<PeerAnswer | undefined> {
+async function askPeer(peerUrl: string, timeoutMs: number, tls: ClientTls): Promise<PeerAnswer | undefined> {
   const isSocket = socketPathOf(peerUrl) !== undefined;
   if (!isSocket && !URL.canParse(peerUrl)) return undefined;
   const signal = AbortSignal.timeout(timeoutMs);
@@ -54,7 +49,7 @@ async function askPeer(
   const named = isSocket ? tls : { ...tls, serverName: withoutBrackets(new URL(peerUrl).hostname) };
   for (const url of await Promise.race([addressUrls(peerUrl), expired])) {
     try {
-      const answer = await askAddress(url, init, named, needsId);
+      const answer = await askAddress(url, init, named);
       if (answer !== undefined) return { peerUrl, ...answer };
     } catch {
       // Nothing answers at this address, or the server there is not a cluster member.
@@ -68,7 +63,6 @@ async function askAddress(
   url: string,
   init: RequestInit,
   tls: ClientTls,
-  needsId: boolean,
 ): Promise<Omit<PeerAnswer, "peerUrl"> | undefined> {
   const answer = await fetchMember(url, "/members", init, tls);
   if (answer.status !== 200) return undefined;
@@ -82,15 +76,8 @@ async function askAddress(
   const log = end && { logEnd: { term: Number(end[1]), index: Number(end[2]) } };
   const outdated = answer.headers.has("keelson-outdated") && { isOutdated: true as const };
   const key = answer.headers.has("keelson-has-master-key") && { hasMasterKey: true as const };
-  let from = answer.headers.get("keelson-member") ?? undefined;
-  if (needsId) from ??= await idInRefusal(url, init, tls);
+  const from = answer.headers.get("keelson-member") ?? undefined;
   return { from, clusterId: BigInt(`0x${clusterId}`), members, isEtcd, ...log, ...outdated, ...key };
-}
-
-/** An older member states its id only in a handshake. It refuses this empty one, and logs a warning. */
-async function idInRefusal(url: string, init: RequestInit, tls: ClientTls): Promise<string | undefined> {
-  const { headers } = await fetchMember(url, "/keelson/peer/offer", init, tls);
-  return headers.get("keelson-from") ?? undefined;
 }
 
 /** Detects etcd: its peer port answers `GET /leases` with 405, while Keelson has no such path. */
@@ -120,9 +107,8 @@ export async function askPeers(
   peerUrls: readonly string[],
   timeoutMs: number,
   tls: ClientTls = {},
-  needsId = false,
 ): Promise<PeerAnswer[]> {
-  const answers = await Promise.all(peerUrls.map((url) => askPeer(url, timeoutMs, tls, needsId)));
+  const answers = await Promise.all(peerUrls.map((url) => askPeer(url, timeoutMs, tls)));
   return answers.filter((answer) => answer !== undefined);
 }
 

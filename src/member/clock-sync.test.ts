@@ -8,7 +8,6 @@ import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { storedClockJumps, uncertainRevisions } from "../state/history/clock-jumps";
 import { bytes, type Operation } from "../state/test-support";
 import type { Member } from "./member";
-import { PeerCallError } from "./requests/peer-calls";
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -85,17 +84,14 @@ test("a member that starts with a wrong clock uses the cluster's time as leader"
   expect(Math.abs(wrong.state.timeMs - clock.wallMs())).toBeLessThan(1_000);
 });
 
-test.each([
-  ["run an older release", new PeerCallError("unknown method", true), 0],
-  ["do not answer", refuse("timeout"), 1],
-])("a new leader whose voters %s", (_, error, openJumps) => {
+test("a new leader whose voters do not answer records its times as uncertain", () => {
   const { cluster, clock, write } = started(3);
   const [next] = cluster.followers();
-  spyOn(next!.calls, "call").mockImplementation(() => Promise.reject(error));
+  spyOn(next!.calls, "call").mockImplementation(() => Promise.reject(refuse("timeout")));
   clock.settle(cluster.leader().priority.moveForOperator(next!.id));
   write(put);
   cluster.until(() => next!.isLogTimeChecked, 1_000);
-  expect(storedClockJumps(next!.state.namedRecords)).toHaveLength(openJumps);
+  expect(storedClockJumps(next!.state.namedRecords)).toHaveLength(1);
 });
 
 test("a write through a follower whose clock is slightly ahead gets the leader's time", () => {

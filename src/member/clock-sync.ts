@@ -6,7 +6,6 @@
 import { Type } from "@sinclair/typebox";
 import { isMajority, majorityOf } from "../base/domain/majority";
 import type { BriefStatus } from "../consensus/raft";
-import { recordsLevel } from "../base/feature-level";
 import { type MemberId, noMember } from "../base/ids";
 import { idempotencyRetentionMs } from "../base/limits";
 import type { Command } from "../proto/gen/keelson/command_pb";
@@ -18,7 +17,6 @@ import {
 } from "../state/history/clock-jumps";
 import { type LogClock, toleranceMs } from "./log-clock";
 import type { FromMember, Uses } from "./parts";
-import { PeerCallError } from "./requests/peer-calls";
 import { json, noBody, peerMethod } from "./requests/peer-method";
 
 const answerTimeoutMs = 500;
@@ -124,8 +122,8 @@ export class ClockSync {
     });
   }
 
-  /** Undefined if the member does not answer in time. Releases before 0.3.0 do not support this call. */
-  async #read(id: MemberId): Promise<Reading | "unsupported" | undefined> {
+  /** Undefined if the member does not answer in time. */
+  async #read(id: MemberId): Promise<Reading | undefined> {
     const { member, clock, logClock } = this.parts;
     const askedAtMs = clock.monotonicMs();
     try {
@@ -135,15 +133,15 @@ export class ClockSync {
       if (tripMs > answerTimeoutMs) return undefined;
       const ownMs = Math.round(logClock.nowMs() - tripMs / 2);
       return { wallOffsetMs: wallMs - ownMs, logOffsetMs: logMs - ownMs };
-    } catch (error) {
-      return error instanceof PeerCallError ? "unsupported" : undefined;
+    } catch {
+      return undefined;
     }
   }
 
   async #follow(): Promise<void> {
     const { member, logClock } = this.parts;
     const reading = await this.#read(member.view.leader);
-    if (typeof reading !== "object" || member.view.isLeader) return;
+    if (reading === undefined || member.view.isLeader) return;
     if (!isNear(reading.logOffsetMs, 0)) logClock.step(reading.logOffsetMs);
     this.#agreedAtMs = logClock.nowMs();
     this.#confirm();
@@ -155,17 +153,15 @@ export class ClockSync {
     const { voters } = member.raft.briefStatus().configuration;
     const readings = await Promise.all(voters.filter((id) => id !== member.id).map((id) => this.#read(id)));
     if (!member.view.isLeader || member.view.term !== term) return;
-    const others = readings.flatMap((reading) => (typeof reading === "object" ? reading.wallOffsetMs : []));
+    const others = readings.flatMap((reading) => reading?.wallOffsetMs ?? []);
     const ownMs = logClock.offsetMs();
     const all = [ownMs, ...others];
     const quorum = Math.max(2, majorityOf(voters.length));
     const majorityMs = [0, ...all].find((one) => all.filter((other) => isNear(one, other)).length >= quorum);
     const isBacked = majorityMs === undefined ? all.some((one) => isNear(one, 0)) : majorityMs === 0;
     if (isBacked) {
-      // Older members count as agreeing. Otherwise no time could be restored during a rolling upgrade.
       const agreeing = all.filter((one) => isNear(one, 0)).length;
-      const older = readings.filter((reading) => reading === "unsupported").length;
-      if (isMajority(agreeing + older, voters.length)) this.#confirmedTerm = term;
+      if (isMajority(agreeing, voters.length)) this.#confirmedTerm = term;
       if (this.#confirmedTerm !== term) return this.#doubt(all.filter((one) => !isNear(one, 0)));
       this.#close();
       this.#agreedAtMs = logClock.nowMs();
@@ -264,10 +260,10 @@ export class ClockSync {
   /** Brings the replicated record up to date. A failed proposal is repeated by the next check. */
   #record(): void {
     const { member, logClock, propose } = this.parts;
-    const { namedRecords, revision, featureLevel } = member.state;
+    const { namedRecords, revision } = member.state;
     const ifVersion = namedRecords.versionOf(clockJumpsKind, clockJumpsName);
     const hasNews = this.#open !== undefined || this.#ended.length > 0;
-    if (this.#proposing || (hasNews && featureLevel < recordsLevel)) return;
+    if (this.#proposing) return;
     if (ifVersion === 0 && !hasNews) return void (this.#recordedTerm = member.view.term);
     const stored = storedClockJumps(namedRecords);
     this.#ended = this.#ended.filter((jump) => !stored.some((other) => Bun.deepEquals(jump, other)));

@@ -13,7 +13,7 @@ import { EncryptionKeyError } from "../base/crypto/data-keys";
 import { messageOf } from "../base/errors";
 import type { Entry } from "../consensus/types";
 import { EntryCompressor } from "../base/compression/entry-compressor";
-import { compressedDataLevel, newestLevel, UnknownLevelError } from "../base/feature-level";
+import { newestLevel, UnknownLevelError } from "../base/feature-level";
 import { type ClusterId, hexId, type LogIndex, type MemberId } from "../base/ids";
 import { logTailBytesMax, startReserveBytes } from "../base/limits";
 import { storedFeatureLevel } from "../state/cluster-table";
@@ -299,9 +299,7 @@ export async function openMemberData(
   events: MemberEvents,
 ): Promise<MemberData> {
   let loggedBytes = 0;
-  let state: StateMachine | undefined = undefined;
-  // Older releases cannot read compressed entries, and a member can be downgraded until the feature level is raised.
-  const compresses = () => options.compression !== false && (state?.featureLevel ?? 0) >= compressedDataLevel;
+  const compresses = options.compression !== false;
   const compressor = new EntryCompressor(ports.compress, compresses, options.bounds?.compressedRunBytesMin);
   const keyRing =
     options.keyRing ?? (await KeyRing.open({ directory: options.dataDirectory, disk: ports.disk }));
@@ -342,7 +340,6 @@ export async function openMemberData(
     );
   }
   reserveStartSpace(options, ports.disk);
-  state = opened.state;
   return { ...opened, keyRing, compressor, loggedBytes: () => loggedBytes };
 }
 

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../test/sim/cluster";
-import { recordsLevel } from "../base/feature-level";
 import { CommandSchema } from "../proto/gen/keelson/command_pb";
 import { recordValue } from "../state/mvcc/record";
 import { bulkBytes, bytes, type Operation, rangeOf } from "../state/test-support";
@@ -10,7 +9,6 @@ test("a new leader runs rollbacks and expires moments on time, not earlier", () 
   const cluster = new Cluster(3).start();
   const { clock } = cluster;
   const leader = cluster.leader();
-  cluster.until(() => leader.state.featureLevel >= recordsLevel);
   const write = (operation: Operation) =>
     clock.settle(leader.write(create(CommandSchema, { operation }).operation));
   const key = bytes("k");

@@ -4,7 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { Cluster, type Node, peerUrl } from "../../test/sim/cluster";
 import { nobody } from "../api/caller";
 import { attempt } from "../base/attempt";
-import { heldLevelMin } from "../base/feature-level";
+import { floorLevel } from "../base/feature-level";
 import { PutRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { HistoryService } from "../service/browse/history";
 import { raiseMin } from "../state/restore/raised-revision";
@@ -207,7 +207,7 @@ test("a recovery on a full disk serves nothing, and finishes once there is space
 });
 
 test("a member that joins gets the raised revision in a snapshot, at a held feature level too", () => {
-  const cluster = new Cluster(3, 1, { heldLevel: heldLevelMin }).start();
+  const cluster = new Cluster(3, 1, { heldLevel: floorLevel }).start();
   for (let count = 1; count <= 10; count++) cluster.clock.settle(cluster.leader().write(put(`k${count}`)));
   const survivor = cluster.node(cluster.leader().id);
   for (const node of cluster.nodes) cluster.crash(node);
@@ -225,7 +225,7 @@ test("a member that joins gets the raised revision in a snapshot, at a held feat
   cluster.clock.settle(member!.ready());
   expectRaisedOnce(member!);
   expect(world.logged.map(({ message }) => message)).toContain("installed the leader's snapshot");
-  expect([member!.state.featureLevel, cluster.fatal()]).toEqual([heldLevelMin, []]);
+  expect([member!.state.featureLevel, cluster.fatal()]).toEqual([floorLevel, []]);
 });
 
 /** The survivor has logged a restore of an empty store, and two later writes, but has applied none. */

@@ -37,18 +37,3 @@ export function addJobConditions(conditions: Conditions, parts: StorageParts): v
       : warning(name, `The last automatic compaction was rejected: ${job.pauseReason}.`);
   });
 }
-
-/** The jobs that are not advancing, for members up to release 0.4.0, which do not read conditions. */
-export function pausedJobsOf({ housekeeping, encryption, scrub, logScrub }: StorageParts): string[] {
-  const jobs = {
-    compaction: housekeeping.compaction,
-    defragmentation: housekeeping.defragmentation,
-    "row conversion": housekeeping.conversion,
-    "the removal of old data keys": encryption,
-    "the scrub": scrub,
-    "the repair of the Raft log": logScrub,
-  };
-  return Object.entries(jobs).flatMap(([name, { pauseReason }]) =>
-    pauseReason === undefined ? [] : [`${name} is paused: ${pauseReason}`],
-  );
-}

@@ -2,7 +2,6 @@
 import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
 import { World } from "../../test/sim/world";
-import { compressedDataLevel } from "../base/feature-level";
 import { PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import type { Member } from "./member";
 import type { WorkObserver } from "./work-observer";
@@ -17,20 +16,13 @@ function put(world: World, member: Member): void {
   world.clock.settle(member.propose({ case: "put", value }));
 }
 
-test.each([
-  [true, compressedDataLevel, true],
-  [true, compressedDataLevel - 1, false],
-  [false, compressedDataLevel, false],
-])(
-  "with compression %p at feature level %d, the log is compressed: %p",
-  (compression, newestLevel, expected) => {
-    const world = new World();
-    const member = world.start({ compression, newestLevel });
-    world.clock.run(2_000);
-    put(world, member);
-    expect(member.log.sizeBytes < valueBytes).toBe(expected);
-  },
-);
+test.each([true, false])("the log is compressed if compression is on: %p", (compression) => {
+  const world = new World();
+  const member = world.start({ compression });
+  world.clock.run(2_000);
+  put(world, member);
+  expect(member.log.sizeBytes < valueBytes).toBe(compression);
+});
 
 test("checkpoints follow the uncompressed size of the log", () => {
   const world = new World();

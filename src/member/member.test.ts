@@ -250,6 +250,8 @@ describe("a member performs I/O only through its ports", () => {
     const member = world.start({ quotaBytes: 20_000 });
     expect(member.state.fileBytes).toBe(emptyStateBytes);
     world.clock.settle(member.write(put("a", "x".repeat(12_000))));
+    // The database is measured at commits.
+    world.clock.run(1_000);
     expect(() => world.clock.settle(member.write(put("b", "x".repeat(12_000))))).toThrow(
       refuse("noSpace").message,
     );

@@ -4,7 +4,7 @@
  * through the member.
  */
 import { refuse, refuseApplied, type RefusalName } from "../base/errors";
-import { authRetryLevel } from "../base/feature-level";
+import { floorOf } from "../base/feature-level";
 import { type ClusterId, type MemberId, noMember, type Term } from "../base/ids";
 import { OncePerMinute } from "../base/log";
 import { type ApplyBacklogTime, waitIn } from "../base/trace";
@@ -40,7 +40,6 @@ import { QuotaLimiter } from "./quotas/limiter";
 import { QuotaMonitor } from "./quotas/monitor";
 import type { Author } from "./requests/envelopes";
 import type { PeerCalls } from "./requests/peer-calls";
-import { pausedJobsOf } from "./job-conditions";
 import type { Scheduler } from "./scheduling/scheduler";
 import type { QuotaHealer } from "./space/quota-healer";
 import type { SpaceGuard } from "./space/space-guard";
@@ -66,7 +65,7 @@ interface Subjects {
     | "headers"
     | "randomId";
   cluster: "view" | "raft" | "calls" | "newestLevelOf";
-  health: "health" | "hasData" | "isStuck" | "keepsUp" | "alarms" | "activeAlarm" | "counters" | "pausedJobs";
+  health: "health" | "hasData" | "isStuck" | "keepsUp" | "alarms" | "activeAlarm" | "counters";
   time: "logTimeMs" | "isLogTimeChecked" | "rollbackLeftMs";
   leases: "leases" | "renewals";
   quotas: "quotas" | "quotaMonitor" | "scheduler";
@@ -186,12 +185,12 @@ export class Member {
   }
 
   /**
-   * Resolves when this member has published its name and URLs to the cluster, and can serve clients. Tries
-   * again until a leader accepts. Rejects only if the member stops.
+   * Resolves when this member has published its name and URLs to the cluster, has applied `floorLevel`, and so can serve
+   * clients. Tries again until a leader accepts. Rejects only if the member stops.
    */
-  ready(clientUrls = this.options.clientUrls): Promise<void> {
+  async ready(clientUrls = this.options.clientUrls): Promise<void> {
     const warnings = new OncePerMinute(() => this.monotonicMs());
-    return publishOnStart(this, clientUrls, (error) =>
+    await publishOnStart(this, clientUrls, (error) =>
       warnings.run("publish", (suppressed) =>
         this.#core.warn("could not publish this member's attributes to the cluster; will retry", {
           error: String(error),
@@ -199,6 +198,10 @@ export class Member {
         }),
       ),
     );
+    while (this.state.featureLevel < floorOf(this.options.newestLevel)) {
+      if (this.stopping) throw refuse("stopped");
+      await this.pause(levelPollMs);
+    }
   }
 
   /**
@@ -248,9 +251,8 @@ export class Member {
 
   /** Whether the login is still valid after the changes since `authRevision`. etcd's Go client would retry, but others fail. */
   #mayRetry({ caller, canceled }: Author, authRevision: bigint): boolean {
-    const { auth, featureLevel } = this.state;
-    if (this.options.retriesAfterAuthChange !== true || featureLevel < authRetryLevel || canceled === true)
-      return false;
+    const { auth } = this.state;
+    if (this.options.retriesAfterAuthChange !== true || canceled === true) return false;
     if (caller.subject !== undefined && authRevision < auth.issuersRevision) return false;
     return (caller.authRevision ?? 0n) > authRevision && auth.passwordRevisionOf(caller.user) <= authRevision;
   }
@@ -344,10 +346,6 @@ export class Member {
   newestLevelOf(id: MemberId): number | undefined {
     if (id !== this.id) return this.#core.peers.newestLevel(id);
     return ownLevels(this.options, this.state.featureLevel).newest;
-  }
-  /** One sentence for each background job that is not advancing, with the reason. */
-  pausedJobs(): string[] {
-    return pausedJobsOf(this.#parts);
   }
 
   /** Numbers for metrics and Status. */

@@ -101,7 +101,7 @@ export interface MemberOptions {
    * compacted revision. Absent or 0 means never.
    */
   readonly compactHashCheckIntervalMs?: number;
-  /** Whether to compress stored and replicated data, from feature level 5 on. Absent means true. */
+  /** Whether to compress stored and replicated data. Absent means true. */
   readonly compression?: boolean;
   /** The open key ring of the data directory. If absent, the member opens it without a master key. */
   readonly keyRing?: KeyRing | undefined;

@@ -89,19 +89,17 @@ function notCopied({ keelson, status }: Side): string {
       ? `any keys of the v2 API, which Keelson does not serve; ${always}`
       : always;
   const { settings } = keelson;
-  const kinds: readonly [count: number | undefined, one: string, many: string][] = [
-    [settings?.quotas, "quota", "quotas"],
-    [settings?.protectedPrefixes, "protected prefix", "protected prefixes"],
-    [settings?.issuers, "issuer", "issuers"],
-    [settings?.moments, "moment", "moments"],
-    [settings?.rollbacks, "pending rollback", "pending rollbacks"],
-    [settings?.backupDestinations, "backup destination", "backup destinations"],
-    [settings && Number(settings.hasLabel), "cluster label", "cluster label"],
+  if (settings === undefined) return `all of Keelson's own settings, ${always}`;
+  const kinds: readonly [count: number, one: string, many: string][] = [
+    [settings.quotas, "quota", "quotas"],
+    [settings.protectedPrefixes, "protected prefix", "protected prefixes"],
+    [settings.issuers, "issuer", "issuers"],
+    [settings.moments, "moment", "moments"],
+    [settings.rollbacks, "pending rollback", "pending rollbacks"],
+    [settings.backupDestinations, "backup destination", "backup destinations"],
+    [Number(settings.hasLabel), "cluster label", "cluster label"],
   ];
-  // Releases before 0.5.0 do not report what they have.
-  const present = kinds
-    .filter(([count]) => count !== 0)
-    .map(([count, one, many]) => (count === undefined ? `any ${many}` : plural(count, one, many)));
+  const present = kinds.filter(([count]) => count > 0).map((kind) => plural(...kind));
   return [...present, "stored idempotent results", "the times and writers of revisions", always].join(", ");
 }
 

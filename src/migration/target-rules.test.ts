@@ -22,7 +22,7 @@ const empty: TargetFacts = {
   keys: 0,
 };
 const etcd = { keelson: undefined };
-const oldRelease = { keelson: { ...idle, canReset: false } };
+const incomplete = { keelson: { ...idle, canReset: false } };
 const importing = { keelson: { ...idle, source: sourceId } };
 const resetting = { keelson: { ...idle, source: resetSourceId, step: 1n } };
 const used = { revision: 9, keys: 3, matchesSource: false, revisionBeforeExpiry: "none" } as const;
@@ -48,9 +48,13 @@ test.each<[string, Partial<TargetFacts>, object]>([
   ["a reset precedes continuing a copy", { ...copy, ...reset }, { kind: "reset", keys: 3 }],
   ["a reset asks about the freeze", { ...used, mayReset: true }, needs("isSourceFrozen")],
   ["a frozen source prevents a reset", { ...used, ...reset, isSourceFrozen: true }, refuses("frozen")],
-  ["etcd is never reset", { ...used, ...etcd, ...reset, isSourceFrozen: true }, refuses("0.5.0")],
-  ["an old release is not reset", { ...used, ...oldRelease, ...reset }, refuses("0.5.0")],
-  ["an empty old release needs no reset", { ...oldRelease, ...reset }, plans("import")],
+  ["etcd is never reset", { ...used, ...etcd, ...reset, isSourceFrozen: true }, refuses("a Keelson target")],
+  [
+    "a target that cannot be reset yet is refused",
+    { ...used, ...incomplete, ...reset },
+    refuses("all started"),
+  ],
+  ["an empty one needs no reset", { ...incomplete, ...reset }, plans("import")],
   ["leases are saved by a reset", { ...reset, leases: new Set([1n]) }, plans("reset")],
   ["a reset of an empty target asks about users", reset, needs("hasUsersBesidesRoot")],
   ["users are saved by a reset", { ...reset, hasUsersBesidesRoot: true }, plans("reset")],
@@ -80,7 +84,7 @@ const last = { source: sourceId, authRevision: 4n, hasSourceUsers: true };
 test.each<[string, Partial<TargetFacts>, object | undefined]>([
   ["a new target has none", {}, undefined],
   ["the step of a reset is not one", resetting, undefined],
-  ["an old release counts steps", { keelson: { ...idle, step: 1n } }, { position: "7 1 1" }],
+  ["without a record, the steps count", { keelson: { ...idle, step: 1n } }, { position: "7 1 1" }],
   [
     "the record overrides the steps",
     { keelson: { ...idle, step: 3n, last: { ...last, source: 0n } } },

@@ -24,6 +24,7 @@ export interface ImportStatus {
   readonly source: ClusterId;
   /** The number of import requests that the target has applied. */
   readonly step: bigint;
+  /** False on release 0.8.0 until all members of a new or restored cluster have started. */
   readonly canReset: boolean;
   /** The record of the latest import. Its `source` is 0 if there was none. */
   readonly last?:
@@ -163,7 +164,7 @@ function resetOnRequest(facts: CountedFacts): TargetDecision | undefined {
 
 function resetIfSafe(facts: CountedFacts): TargetDecision {
   if (!facts.keelson?.canReset)
-    return refuse(facts, "--reset-target requires Keelson 0.5.0 or later on all its members");
+    return refuse(facts, "--reset-target requires a Keelson target whose members have all started");
   if (facts.isSourceFrozen === undefined) return need("isSourceFrozen");
   // A source stays frozen after its cut-over. The target then has the only copy of all later writes.
   if (facts.isSourceFrozen)

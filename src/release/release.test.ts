@@ -15,7 +15,7 @@ import { buildExecutable } from "../../test/tools/executable";
 import { slowTest } from "../../test/tools/slow-test";
 import { dependencies } from "../../package.json";
 import { pageText } from "../../test/tools/manual";
-import { releases } from "../../test/tools/released";
+import { releases } from "../../test/fixtures/releases";
 import { newestLevel } from "../base/feature-level";
 import { etcdLevel, keelsonVersion } from "../base/version";
 import { checkBuildRecord, executableName, releaseNotes, releaseTargets } from "./plan";

@@ -26,7 +26,7 @@ export const dropInImageName = `${dropInImage.imageRepository}/etcd:${dropInImag
 export const upgradedImageTag = "3.7.4-1";
 
 /**
- * An older node has the previous minor version of Kubernetes, the etcd that came with it, and Keelson 0.7.0 as its drop-in image.
+ * An older node has the previous minor version of Kubernetes, the etcd that came with it, and the last release as its drop-in image.
  * It also has the images of an upgrade, in which the current Keelson has `upgradedImageTag`.
  */
 export type Age = "current" | "older";
@@ -149,7 +149,7 @@ export async function prepareSoftware(age: Age): Promise<Software> {
     nameOf("etcd"),
     programLayer(isOlder ? olderEtcdTools["3.5"].ensure() : (await ensureEtcd()).etcd, "etcd"),
   );
-  write(dropInImageName, dropInLayer(isOlder ? ensureReleased("0.7.0") : keelson));
+  write(dropInImageName, dropInLayer(isOlder ? ensureReleased() : keelson));
   if (isOlder) write(`${dropInImage.imageRepository}/etcd:${upgradedImageTag}`, dropInLayer(keelson));
   return {
     usrDirectories: [installPrograms(keelson, kubernetesVersion), join(containerRuntimeTool.ensure(), "usr")],

@@ -69,6 +69,7 @@ test("100 seeds of a virtual minute satisfy every invariant, and the coverage go
     "fault: stop",
     "fault: upgrade",
     "fault: upgrade: back",
+    "fault: upgrade: all members",
     "fault: transfer",
     "fault: staleLeader",
     "fault: add",

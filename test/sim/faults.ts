@@ -1,6 +1,6 @@
 /** Causes faults. The seed decides which kinds occur, when, and for how long. */
 import { create } from "@bufbuild/protobuf";
-import { newestLevel } from "../../src/base/feature-level";
+import { floorLevel, newestLevel } from "../../src/base/feature-level";
 import type { MemberId } from "../../src/base/ids";
 import { snapshotPieceBytes } from "../../src/base/limits";
 import {
@@ -251,14 +251,32 @@ export class Faults {
       case "stop":
         this.#count(family);
         return this.#stop(victim);
-      case "upgrade": {
-        const next = rng.below(3) === 0 ? olderLevelOf(this.#context.options) : newestLevel;
-        if (next === victim.newestLevel) return;
-        this.#count(next < newestLevel ? "upgrade: back" : family);
-        return this.#stop(victim, () => {
-          victim.newestLevel = next;
-        });
-      }
+      case "upgrade":
+        return olderLevelOf(this.#context.options) < floorLevel
+          ? this.#upgradeAll()
+          : this.#changeRelease(victim);
+    }
+  }
+
+  #changeRelease(host: SimulatedHost): void {
+    const next = this.#context.rng.below(3) === 0 ? floorLevel : newestLevel;
+    if (next === host.newestLevel) return;
+    this.#count(next < newestLevel ? "upgrade: back" : "upgrade");
+    this.#stop(host, () => void (host.newestLevel = next));
+  }
+
+  /** The members stop at different times, so some are behind, and some still run when the first have started again. */
+  #upgradeAll(): void {
+    const old = this.#context.hosts().filter((host) => host.newestLevel < newestLevel);
+    if (old.length > 0) this.#count("upgrade: all members");
+    for (const host of old) {
+      host.newestLevel = newestLevel;
+      const { life } = host;
+      this.#after(0, 500, () => {
+        if (host.life !== life || host.state === "down") return;
+        this.#context.crash(host, false);
+        this.#after(10, 2_000, () => this.#context.start(host));
+      });
     }
   }
 

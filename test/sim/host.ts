@@ -20,7 +20,6 @@ import type { VirtualClock } from "./clock";
 import { beginSnapshot, SimulatedDatabases } from "./databases";
 import { SimulatedDisk } from "./disk";
 import type { Links } from "./links";
-import { answerMoveLeader, priorityAt } from "./priorities";
 import { watchBackendOf } from "../../src/service/watch/watch-backend";
 
 /** The reason with which a test fences a member on purpose. */
@@ -160,7 +159,7 @@ export class SimulatedHost {
     const { member: own, joining } = this.options;
     const known = this.newestLevel;
     const heldLevel = life % 2 === 1 ? this.heldLevel : undefined;
-    const options = { ...own, leaderPriority: priorityAt(known, own), heldLevel };
+    const options = { ...own, heldLevel };
     if (this.options.compressionAt !== undefined) options.compression = this.options.compressionAt(life);
     this.wasUpgraded ||= known === newestLevel;
     this.wasUnheld ||= known === newestLevel && heldLevel === undefined;
@@ -227,7 +226,6 @@ export class SimulatedHost {
       cluster: new ClusterService(member),
       maintenance: new MaintenanceService(member),
     };
-    answerMoveLeader(member);
     this.#surroundings.started(this, member);
     // A server does the same. If this fails, the member itself reports why.
     member.ready().catch(() => {});

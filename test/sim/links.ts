@@ -3,12 +3,10 @@
  * A link can be disconnected, blocked, slow or lossy. It can also repeat messages, or let them overtake each
  * other. Messages are passed as objects. Their encoding has its own tests.
  */
-import { receiptsLevel } from "../../src/base/feature-level";
 import type { MemberId } from "../../src/base/ids";
 import type { PeerMessage } from "../../src/member/requests/peer-message";
 import type { PeerAddress, Peers } from "../../src/member/ports";
 import type { Rng } from "../../src/base/rng";
-import { withoutReceipt } from "../../src/transport/peer/codec";
 import type { VirtualClock } from "./clock";
 import { type Party, refusalOf, tellOfUnknownMember } from "./introductions";
 
@@ -257,10 +255,7 @@ export class Links {
     if (nowMs - link.arrivedAtMs > activeGapMs) link.activeSinceMs = nowMs;
     link.arrivedAtMs = nowMs;
     this.#observer.arrives(message);
-    const knowReceipts = [sender, endpoint].every(
-      ({ identity }) => identity.levels().newest >= receiptsLevel,
-    );
-    endpoint.handler.receive(knowReceipts ? message : withoutReceipt(message));
+    endpoint.handler.receive(message);
     this.#observer.arrived(message);
   }
 

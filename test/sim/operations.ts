@@ -1,6 +1,5 @@
 /** Creates random requests of clients, and checks each response (level 1 of the linearizability check). */
 import { create } from "@bufbuild/protobuf";
-import { leaseConditionsLevel } from "../../src/base/feature-level";
 import { QuotaError, StoreError } from "../../src/base/errors";
 import type { LeaseId, LogIndex, Revision } from "../../src/base/ids";
 import {
@@ -210,8 +209,7 @@ export class Operations {
       }
       case "leaseRevoke": {
         const id = this.#context.leases.some(rng);
-        const mayBeConditional = operation.host.member!.state.featureLevel >= leaseConditionsLevel;
-        if (this.#context.workload.revokesUnused === true && mayBeConditional && rng.below(4) > 0) {
+        if (this.#context.workload.revokesUnused === true && rng.below(4) > 0) {
           operation.description = `revoke ${id} if unused`;
           return this.#answered(operation, lease.revokeIfUnused(id), () => {}, undefined, "writes");
         }

@@ -3,7 +3,7 @@
  * the load, and the kinds of faults. Each kind of fault is off in about half of the runs, so that runs
  * with few kinds are tested too.
  */
-import { firstLevel, recordsLevel } from "../../src/base/feature-level";
+import { firstLevel, floorLevel, recordsLevel } from "../../src/base/feature-level";
 import { SeededRng } from "../../src/base/rng";
 import type { MemberBounds } from "../../src/member/options";
 import type { LinkOptions } from "./links";
@@ -37,7 +37,7 @@ export const faultFamilies = [
   "wallClock",
   /** Processes are stopped normally and started again. */
   "stop",
-  /** Members begin with the first release. They are upgraded to this one, and sometimes go back. */
+  /** Members begin with an earlier release ({@link olderLevelOf}), and are upgraded to this one. */
   "upgrade",
   /** A leader is replaced, and it is cut off with some followers or learners before they hear of that. */
   "staleLeader",
@@ -278,7 +278,7 @@ function drawPlainOptions(seed: number, seconds: number, overrides: Overrides): 
     // The check of the whole history and the first release know no migration.
     migration:
       !recordsHistory(seed) &&
-      (faults.upgrade === undefined || olderLevelOf({ seed }) === recordsLevel) &&
+      (faults.upgrade === undefined || olderLevelOf({ seed }) >= recordsLevel) &&
       new SeededRng(seed).fork(9325).below(2) === 0,
     standby: false,
     priorities: drawPriorities(seed),
@@ -315,7 +315,12 @@ export function savesIndex(seed: number): boolean {
   return seed > 100 && seed % 3 === 2;
 }
 
-/** The feature level of the earlier release from which this seed upgrades: 0.1.0 or 0.2.0. */
+/**
+ * The feature level of the earlier release from which this seed upgrades. From the previous release, that is a rolling
+ * upgrade. From 0.1.0 or 0.2.0, all members are stopped.
+ */
 export function olderLevelOf({ seed }: Pick<SimulationOptions, "seed">): number {
-  return seed % 3 === 0 ? recordsLevel : firstLevel;
+  return [floorLevel, floorLevel, floorLevel, firstLevel, floorLevel, floorLevel, floorLevel, recordsLevel][
+    seed % 8
+  ]!;
 }

@@ -488,14 +488,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: "level-raised-for-who-is-away",
-    what: "the feature level rises although a member of the first release is there, or away",
-    seed: 1,
+    what: "the feature level rises although a member of the previous release is away",
+    seed: 52,
     needs: ({ faults }) => "upgrade" in faults,
     patches: [
       {
         file: "src/member/membership/feature-level.ts",
-        find: "peers.newestLevel(id) ?? 0",
-        replace: "peers.newestLevel(id) ?? newest",
+        find: "(isAwaited(id) ? floor : newest)",
+        replace: "newest",
       },
     ],
   },

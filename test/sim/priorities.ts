@@ -1,7 +1,5 @@
 /** Leader priorities in the simulator: the options of each host, and whether leadership has settled. */
-import { leaderPriorityLevel } from "../../src/base/feature-level";
 import type { Member, MemberOptions } from "../../src/member/member";
-import { moveLeaderMethod } from "../../src/member/membership/leader-priority";
 import type { SimulationOptions } from "./options";
 
 /** Shorter than in production, so that transfers happen between the faults. */
@@ -13,15 +11,6 @@ export const settleMs = 300 * priorityStableMs;
 export function priorityOptions({ priorities }: SimulationOptions, position: number): Partial<MemberOptions> {
   if (priorities.length === 0) return {};
   return { leaderPriority: priorities[position % priorities.length]!, priorityStableMs };
-}
-
-/** Older releases have no priority, but their server transfers leadership when another member asks for it. */
-export function answerMoveLeader(member: Member): void {
-  member.calls.answer(moveLeaderMethod, (to) => member.priority.moveForOperator(to));
-}
-
-export function priorityAt(level: number, { leaderPriority = 0 }: MemberOptions): number {
-  return level < leaderPriorityLevel ? 0 : leaderPriority;
 }
 
 export function leadsWithHighestPriority(members: readonly (Member | undefined)[]): boolean {

@@ -6,7 +6,7 @@ import { create } from "@bufbuild/protobuf";
 import { nobody } from "../../src/api/caller";
 import { fromBinaryString } from "../../src/base/bytes";
 import { StoreError } from "../../src/base/errors";
-import { safeguardsLevel } from "../../src/base/feature-level";
+import { recordsLevel } from "../../src/base/feature-level";
 import type { Member } from "../../src/member/member";
 import { CommandSchema } from "../../src/proto/gen/keelson/command_pb";
 import type { Rng } from "../../src/base/rng";
@@ -46,7 +46,7 @@ export class Safeguards {
       const host = this.#oneOf(serving());
       host?.enter(host.life, () => {
         const { member } = host;
-        if (member !== undefined && member.state.featureLevel >= safeguardsLevel)
+        if (member !== undefined && member.state.featureLevel >= recordsLevel)
           this.#visit(member).catch(fail);
       });
       this.start();

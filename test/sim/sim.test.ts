@@ -14,7 +14,7 @@ test("the same seed gives the same trace, and a different seed a different one",
 
 test("a few seeds satisfy every invariant", async () => {
   // `batch.system.test.ts` has the seeds up to 100.
-  const seeds = byLevel({ quick: [101], ci: [101, 102, 103, 104, 105] });
+  const seeds = byLevel({ quick: [101], ci: [101, 102], full: [101, 102, 103, 104, 105] });
   const seconds = byLevel({ quick: 5, ci: 30 });
   const results = await runInOrder(seeds.map((seed) => ({ seed, seconds })));
   expect(results.map(({ seed }) => seed)).toEqual(seeds);

@@ -5,7 +5,7 @@
  */
 import { fromBinary } from "@bufbuild/protobuf";
 import type { ConfigurationChange } from "../../src/consensus/types";
-import { newestLevel, UnknownLevelError } from "../../src/base/feature-level";
+import { floorLevel, newestLevel, UnknownLevelError } from "../../src/base/feature-level";
 import type { LeaseId, MemberId } from "../../src/base/ids";
 import type { JoinPlan } from "../../src/member/membership/join-plan";
 import type { Member, MemberOptions } from "../../src/member/member";
@@ -350,7 +350,8 @@ export class Simulation {
       },
       rng,
     );
-    if (run.faults.upgrade !== undefined && rng.fork(3).below(4) > 0) host.newestLevel = olderLevelOf(run);
+    const mayBeNew = olderLevelOf(run) === floorLevel && rng.fork(3).below(4) === 0;
+    if (run.faults.upgrade !== undefined && !mayBeNew) host.newestLevel = olderLevelOf(run);
     if (run.faults.upgrade !== undefined && run.seed % 4 === 2) host.heldLevel = newestLevel - 1;
     this.#restores?.observe(host);
     this.#encryption?.attach(host);
@@ -476,11 +477,14 @@ export class Simulation {
   }
 
   /**
-   * Upgrades the members of the earlier release that the others refuse because the feature level was raised.
+   * Upgrades the members of the earlier release that the others refuse: it is below the floor, or the level was raised.
    */
   #upgradeRefused(): void {
     const levels = this.#serving().map(({ member }) => member!.state.featureLevel);
-    if (Math.max(...levels) <= olderLevelOf(this.options)) return;
+    const older = olderLevelOf(this.options);
+    const isRefused =
+      older < floorLevel ? this.hosts.some((host) => host.newestLevel > older) : Math.max(...levels) > older;
+    if (!isRefused) return;
     for (const host of this.hosts) if (!this.#isGone(host)) this.#upgrade(host);
   }
 
@@ -550,9 +554,11 @@ export class Simulation {
     };
   }
 
-  /** A leader may only raise the feature level when every member has run the newer release, without a lower hold. */
+  /** A leader may only raise the level above the floor when every member that has started has run the newer release, without a lower hold. */
   #levelMayRise({ state }: Member, level: number): void {
-    const members = new Set(state.cluster.members().map(({ ID }) => ID));
+    if (level === floorLevel) return;
+    const started = state.cluster.members().filter(({ clientURLs }) => clientURLs.length > 0);
+    const members = new Set(started.map(({ ID }) => ID));
     const behind = this.hosts.filter(
       ({ id, wasUpgraded }) => !wasUpgraded && id !== undefined && members.has(id),
     );

@@ -7,9 +7,8 @@ import type { Caller } from "../../src/api/caller";
 import { PlainCall } from "../../src/api/plain-call";
 import { isRefusal, StoreError } from "../../src/base/errors";
 import {
-  durableTokensLevel,
   revocationLevel,
-  setupLevel,
+  strictAuthLevel,
   singleSignOnLevel,
   usersLevel,
 } from "../../src/base/feature-level";
@@ -170,8 +169,8 @@ export class Users {
   async #change(member: Member): Promise<void> {
     const { rng, setups } = this.#context;
     const caller = loggedIn(member, "root");
-    if (member.state.featureLevel >= durableTokensLevel) this.#changeTokens(member).catch(this.#context.fail);
-    if (setups && member.state.featureLevel >= setupLevel && rng.below(3) === 0) {
+    if (member.state.featureLevel >= revocationLevel) this.#changeTokens(member).catch(this.#context.fail);
+    if (setups && member.state.featureLevel >= strictAuthLevel && rng.below(3) === 0) {
       try {
         await member.write({ case: "setup", value: drawSetup(rng, member) }, "auth", {
           caller,

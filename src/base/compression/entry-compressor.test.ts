@@ -6,7 +6,7 @@ import { compressInThreadPool } from "./zstd";
 function setUp(isEnabled = true) {
   const calls: number[] = [];
   const compress = (bytes: Uint8Array) => (calls.push(bytes.length), compressInThreadPool(bytes));
-  return { calls, compressor: new EntryCompressor(compress, () => isEnabled) };
+  return { calls, compressor: new EntryCompressor(compress, isEnabled) };
 }
 
 const entriesOf = (sizes: readonly number[], term = 1) =>
@@ -46,10 +46,7 @@ test("incompressible data is retried with backoff until a run compresses", async
 });
 
 test("a failed compression leaves the run uncompressed", async () => {
-  const compressor = new EntryCompressor(
-    () => Promise.reject(new RangeError("Out of memory")),
-    () => true,
-  );
+  const compressor = new EntryCompressor(() => Promise.reject(new RangeError("Out of memory")), true);
   const run = compressor.runsOf(entriesOf([40_000]))![0]!;
   await run.busy;
   expect([run.busy, run.compressed]).toEqual([undefined, undefined]);

@@ -60,7 +60,7 @@ export class EntryCompressor {
   /** If true, new entries are left uncompressed. Existing compression results are still reused. */
   isSuspended = false;
   readonly #compress: Compress;
-  readonly #isEnabled: () => boolean;
+  readonly #isEnabled: boolean;
   readonly #runBytesMin: number;
   /** Runs by their first payload. A run is kept for as long as that entry is in memory. */
   readonly #known = new WeakMap<Uint8Array, Run>();
@@ -68,7 +68,7 @@ export class EntryCompressor {
   #skip = 0;
   #nextSkip = 0;
 
-  constructor(compress: Compress, isEnabled: () => boolean, runBytesMin = runBytesMinDefault) {
+  constructor(compress: Compress, isEnabled: boolean, runBytesMin = runBytesMinDefault) {
     this.#compress = compress;
     this.#isEnabled = isEnabled;
     this.#runBytesMin = runBytesMin;
@@ -79,7 +79,7 @@ export class EntryCompressor {
    * be compressed.
    */
   runsOf(entries: readonly Payload[]): Run[] | undefined {
-    if (payloadBytes(entries) < this.#runBytesMin || !this.#isEnabled()) return undefined;
+    if (payloadBytes(entries) < this.#runBytesMin || !this.#isEnabled) return undefined;
     const runs: Run[] = [];
     for (let start = 0; start < entries.length;) {
       const run = this.#find(entries, start) ?? this.#begin(entries.slice(start, runEnd(entries, start)));

@@ -11,10 +11,7 @@ const commandRenewalMs = 3_600_000;
 const commandGeneration = Number.MAX_SAFE_INTEGER;
 
 interface Parsed {
-  readonly commonName: string;
   readonly comment?: string | undefined;
-  readonly notBeforeMs: number;
-  readonly notAfterMs: number;
   readonly x509: { readonly issuer: string | undefined };
 }
 
@@ -54,17 +51,11 @@ export function statedGenerationOf({ comment }: Parsed): number | undefined {
 }
 
 export function isCommandCertificate(certificate: Parsed): boolean {
-  const stated = statedGenerationOf(certificate);
-  if (stated !== undefined) return stated === commandGeneration;
-  const { commonName, notBeforeMs, notAfterMs } = certificate;
-  return commonName === "root" && notAfterMs - notBeforeMs === 2 * clockToleranceMs;
+  return statedGenerationOf(certificate) === commandGeneration;
 }
 
 /** The generation of a verified certificate. Undefined if it was not issued from a cluster secret. */
 export function generationOf(certificate: Parsed): number | undefined {
   if (!isDerivedCa({ commonName: certificate.x509.issuer?.replace(/^CN=/, "") ?? "" })) return undefined;
-  // In 0.4.0, the certificate of a command equals that of "credentials --client root --days 2". Only the time of issue
-  // separates a command that runs after a revocation from a file that was written before it.
-  const issuedMs = certificate.notBeforeMs + clockToleranceMs;
-  return statedGenerationOf(certificate) ?? (isCommandCertificate(certificate) ? issuedMs : 0);
+  return statedGenerationOf(certificate) ?? 0;
 }

@@ -95,7 +95,7 @@ export const conditionTable = {
     page: troubleshooting,
     remedy: "Keep a copy of its data directory and replace the member, unless managed mode repairs it.",
   },
-  /** Members listed in `--peers` belong to another cluster or history. */
+  /** Members listed in `--peers` belong to another cluster or history, or a member runs an incompatible release. */
   peers: { title: "Peers", page: members, remedy: "Check the member's log." },
   /** The database is damaged, or its daily verification is more than a day late. */
   scrub: { title: "Database scrub", ...damage, alerts: ["DatabaseDamaged"] },
@@ -116,7 +116,7 @@ export const conditionTable = {
     levels: { ageWarningHours: 26 },
     alerts: ["BackupOverdue", "RecoveryPointTooOld", "BackupFailing"],
   },
-  /** A leftover flag would restore stale data. Warning: a flag contradicts the schedule. */
+  /** A leftover flag would restore stale data. Warning: too few members run with the flags, or a flag contradicts the schedule. */
   "backup-flags": { title: "Backup flags", page: backups, remedy: "Update or remove the flag." },
   /** The last verification of the backups has failed. */
   "backup-verification": {
@@ -149,7 +149,7 @@ export const conditionTable = {
     remedy: "Check the source.",
     levels: { quotaWarningShare: 0.8, reportAgeSecondsMax: 60 },
   },
-  /** The file of `--apply-file` is not applied. Warning: another version is in effect, access was removed outside the file, or a password differs. */
+  /** The file of `--apply-file` is invalid, or it requires authentication, which is disabled. Warning: too few members run with it, it has changed on disk, or the cluster differs from it. */
   "setup-file": {
     title: "Setup file",
     page: access,
@@ -287,8 +287,6 @@ export const conditionTable = {
     page: troubleshooting,
     remedy: "Check the disk or the reader of --audit-log. Requests are not affected.",
   },
-  /** Warning: a background job is paused on a member that runs release 0.4.0. */
-  jobs: { title: "Background jobs", page: members, remedy: "Check the member's log." },
   /** The database of a stopped member is damaged. Only doctor checks this. */
   database: {
     title: "Database",
@@ -311,8 +309,8 @@ export function entryOf(name: string): ConditionEntry | undefined {
 }
 
 /**
- * Programs and alert rules of release 0.5.0 would report these conditions as additional failures, so the REST API
- * omits them and they are exported in a separate metric.
+ * The verdict already reports these conditions, and programs and alert rules would count them as additional failures.
+ * So the REST API omits them, and they are exported in a separate metric.
  */
 export function isAboutAvailability({ name }: { readonly name: string }): boolean {
   return ["quorum", "managed", "alarms", "clients", "speed", "ports", "versions"].includes(name);

@@ -55,7 +55,7 @@ export function parseSeconds(text: string): number | undefined {
 
 /**
  * Rewrites a duration in Go's format: "7d" becomes "168h". Any other text is returned unchanged. Use this for text
- * that is stored or passed on, because etcd and release 0.2.0 read only Go's format.
+ * that is stored or passed on, because etcd reads only Go's format.
  */
 export function inGoFormat(text: string): string {
   const durationMs = parseDurationMs(text);

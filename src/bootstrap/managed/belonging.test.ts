@@ -4,6 +4,7 @@ import { silenceMs, BelongingCheck, type Ties, tiesOfData, tiesOfEmpty } from ".
 import type { NodeIo } from "./io";
 import type { Hello } from "./messages";
 import type { PeerSurvey } from "./survey";
+import { clusterReport } from "./test-support";
 
 const urlOf = (host: string) => `http://${host}:2380`;
 const names = ["db-1", "db-2", "db-3"];
@@ -17,7 +18,7 @@ const helloOf = (name: string, incarnation: string, more: Partial<Hello> = {}): 
   volume: "used",
   ...more,
 });
-const cluster = { id: "c", isLeader: true, voterUrls: names.map(urlOf), forkId: "", isRemoved: false };
+const cluster = clusterReport({ id: "c", isLeader: true, voterUrls: names.map(urlOf) });
 const self = helloOf("db-3", "a");
 const running = helloOf("db-1", "1", { cluster });
 const movedPeer = helloOf("db-2", "2", { idleLog: { clusterId: "c", end: { index: 1, term: 1 } } });

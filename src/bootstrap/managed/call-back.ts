@@ -10,7 +10,7 @@ import { ask, type Contacts } from "./survey";
 
 const helloTimeoutMs = 2_000;
 
-/** The process that responded at the URL, if any did. `hello` is absent up to release 0.7.0. */
+/** The process that responded at the URL, if any did. */
 const CallBackShape = Type.Object({ incarnation: Type.Optional(HexId), hello: Type.Optional(HelloShape) });
 type CallBack = Static<typeof CallBackShape>;
 
@@ -57,7 +57,6 @@ export async function callBacksAt(
   io: NodeIo,
   timeoutMs: number,
 ): Promise<CallBack[]> {
-  // Releases up to 0.6.0 reject the request, which says nothing about the URL.
   const outcomes = await Promise.allSettled(
     witnessUrls.map((at) => ask(io, at, { kind: "call-back", url }, CallBackShape, timeoutMs)),
   );

@@ -66,7 +66,7 @@ export function forceRefusal(
     idleLog?.clusterId === clusterId ? { ...peer, logEnd: idleLog.end } : [],
   );
   for (const { name, logEnd } of [...peers, ...idle])
-    if (logEnd !== undefined && isNewer(logEnd, newest.end)) newest = { name, end: logEnd };
+    if (isNewer(logEnd, newest.end)) newest = { name, end: logEnd };
   if (newest.end === end) {
     // Two members with equal logs would both continue, so the name decides.
     const rival = idle.find(

@@ -100,10 +100,10 @@ export class ForeignPeers {
     );
     const isRival = (peer: Hello): boolean => {
       const { id, isLeader, isAlone, logEnd } = peer.cluster!;
-      const canWrite = isLeader || isAlone === true;
+      const canWrite = isLeader || isAlone;
       // A disk that was rolled back has forgotten the members that joined since, and the larger size too.
       if (id === hexId(this.member.clusterId) && this.#isUnknown(peer))
-        return canWrite || (logEnd?.index ?? 0) > this.member.state.appliedIndex;
+        return canWrite || logEnd.index > this.member.state.appliedIndex;
       return canWrite && this.isAlone;
     };
     return running.some(isRival) ? namesOf(running) : [];

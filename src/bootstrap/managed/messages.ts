@@ -37,14 +37,13 @@ export const RequestShape = Type.Union([
   /** A member tells the machine at the peer URL of an unreachable or former member that the cluster exists. */
   Type.Object({
     kind: Type.Literal("cluster-exists"),
-    /** Up to release 0.5.0, a machine with another name ignores the request. */
     name: NameShape,
-    /** The sender's. Up to release 0.5.0, it may be absent. */
-    peerUrls: Type.Optional(PeerUrlsShape),
-    /** True if no member has this address any more. Absent up to release 0.6.0. */
+    /** The sender's. */
+    peerUrls: PeerUrlsShape,
+    /** True if no member has this address any more. */
     isFormer: Type.Optional(Type.Boolean()),
   }),
-  /** The sender asks who responds at a URL that it may register. Releases up to 0.6.0 reject this. */
+  /** The sender asks who responds at a URL that it may register. */
   Type.Object({ kind: Type.Literal("call-back"), url: PeerUrlShape }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
 ]);
@@ -75,7 +74,7 @@ export const HelloShape = Type.Object({
   restoredData: Type.Optional(Type.String({ maxLength: 256 })),
   /** True while it waits because its peers have the data of another cluster or history. */
   isForeign: Type.Optional(Type.Boolean()),
-  /** Present while it waits with a usable log. Absent up to release 0.5.0. */
+  /** Present while it waits with a usable log. */
   idleLog: Type.Optional(Type.Object({ clusterId: HexId, end: LogEndShape })),
   /** True while it checks whether its member may be forced. */
   isForcing: Type.Optional(Type.Boolean()),
@@ -84,20 +83,19 @@ export const HelloShape = Type.Object({
     Type.Object({
       id: HexId,
       isLeader: Type.Boolean(),
-      /** True if it is the only voter, and so needs nobody to become the leader. Absent up to release 0.4.0. */
-      isAlone: Type.Optional(Type.Boolean()),
+      /** True if it is the only voter, and so needs nobody to become the leader. */
+      isAlone: Type.Boolean(),
       /** The first peer URL of each voter. */
       voterUrls: Type.Array(Type.String()),
-      /** Absent in release 0.3.0. */
-      logEnd: Type.Optional(LogEndShape),
-      /** True if an election has shown that its log is an old copy. This and the next field are absent up to release 0.7.0. */
+      logEnd: LogEndShape,
+      /** True if an election has shown that its log is an old copy. */
       isOutdated: Type.Optional(Type.Boolean()),
       /** True while it has no leader, and may not know yet whether it is outdated. */
       isElecting: Type.Optional(Type.Boolean()),
       /** Absent up to release 0.8.0. */
       hasMasterKey: Type.Optional(Type.Boolean()),
       /** The id of the latest forced recovery that its data descends from, or "". */
-      forkId: Type.String({ default: "" }),
+      forkId: Type.String(),
       /** This concerns the `memberId` of the request. */
       isRemoved: Type.Boolean(),
     }),

@@ -42,7 +42,6 @@ function runsMember({ memberId, cluster }: Hello, id: MemberId, self: Self, fork
   if (memberId !== hexId(id) || cluster?.id !== hexId(self.clusterId) || cluster.forkId !== forkId)
     return false;
   const { logEnd } = cluster;
-  if (logEnd === undefined) return true;
   return !endsBefore(logEnd, self.receipts.of(id)) && !predatesMove(self.managed.record, id, logEnd);
 }
 

@@ -11,6 +11,7 @@ import { createLog, openLog } from "../../storage/wal/open-log";
 import type { NodeOptions, RestoreHook } from "./io";
 import type { Hello } from "./messages";
 import { ManagedNode } from "./node";
+import { clusterReport } from "./test-support";
 
 const urlOf = (name: string) => `http://${name}:2380`;
 const notePath = "/data/managed.json";
@@ -81,7 +82,7 @@ class Site {
 
   /** A peer that runs a member, and makes every applicant wait. */
   runCluster(host: string, id: string, voters: readonly string[]): void {
-    const cluster = { id, isLeader: true, voterUrls: voters.map(urlOf), isRemoved: false, forkId: "" };
+    const cluster = clusterReport({ id, isLeader: true, voterUrls: voters.map(urlOf) });
     const identity = { incarnation: id, volumeId: id.padStart(32, "0"), name: host, peerUrls: [urlOf(host)] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
     const wait = { kind: "wait", waiting: { reason: "no-place", message: "no place" } };
@@ -206,9 +207,7 @@ test.each([
     size: 3,
     volume: "used",
     memberId: hexId(identity.memberId),
-    ...(isRunning
-      ? { cluster: { id, isLeader: false, voterUrls: [], isRemoved: false, forkId: "" } }
-      : { isStarting: true }),
+    ...(isRunning ? { cluster: clusterReport({ id }) } : { isStarting: true }),
   };
   site.answerers.delete(urlOf("b"));
   site.answerers.set(urlOf(host), async () => encodeJson(hello));

@@ -148,9 +148,7 @@ export function managedOptionsOf(
     hadData,
   };
   const forcedOn = forceNewCluster === true ? name : undefined;
-  const machine = [options.hostName, options.peerUrls[0]].join(" ");
   return {
-    machine,
     size,
     hasPartialList,
     isOutsideKubernetes,

@@ -42,8 +42,8 @@ export interface Addressee {
 export class Contacts {
   /** The latest member list. The volume's note lags behind it while the disk is full. */
   members: VolumeNote["members"];
-  /** When each member last said that its cluster exists, by its peer URL if it gave one. */
-  readonly #announced = new Map<string | undefined, number>();
+  /** When each member last said that its cluster exists, by its peer URL. */
+  readonly #announced = new Map<string, number>();
   /** When an announcement last came to this machine's name, or to the address of a current member. */
   #recognizedAtMs = Number.NEGATIVE_INFINITY;
   /** The peer URLs to which an announcement is on its way. */
@@ -81,7 +81,7 @@ export class Contacts {
 
   heard({ name, peerUrls, isFormer }: Extract<ManagedRequest, { kind: "cluster-exists" }>): void {
     const nowMs = this.io.clock.monotonicMs();
-    if (this.#announcers().length < urlsMax) this.#announced.set(peerUrls?.[0], nowMs);
+    if (this.#announcers().length < urlsMax) this.#announced.set(peerUrls[0]!, nowMs);
     // At a current address the name is not compared, because a wiped machine may have another one.
     if (isFormer !== true || name === this.options.name) this.#recognizedAtMs = nowMs;
   }
@@ -96,7 +96,7 @@ export class Contacts {
     return this.#announcers().length > 0;
   }
 
-  #announcers(): (string | undefined)[] {
+  #announcers(): string[] {
     const nowMs = this.io.clock.monotonicMs();
     for (const [url, atMs] of this.#announced)
       if (nowMs - atMs >= announcementMs) this.#announced.delete(url);
@@ -117,7 +117,7 @@ export class Contacts {
       (one) => one.volumeId !== volumeId || (mayBeCopy && hasPeers),
     );
     const others = (this.members ?? members)?.filter((one) => one.name !== name || mayBeCopy);
-    const announcers = this.#announcers().filter((url) => url !== undefined);
+    const announcers = this.#announcers();
     const urls = [
       ...(others ?? founders ?? []).map(({ peerUrls }) => peerUrls[0]!),
       ...announcers,

@@ -34,10 +34,26 @@ export function peer(name: string, more: Partial<Hello> = {}): Hello {
   };
 }
 
+type ClusterReport = NonNullable<Hello["cluster"]>;
+
+/** What a follower reports about its cluster. */
+export function clusterReport(more: Partial<ClusterReport> = {}): ClusterReport {
+  const logEnd = { index: 0, term: 0 };
+  return {
+    id: "ours",
+    isLeader: false,
+    isAlone: false,
+    voterUrls: [],
+    logEnd,
+    forkId: "",
+    isRemoved: false,
+    ...more,
+  };
+}
+
 /** The answer of a process that runs a follower. */
-export function running(name: string, more: Partial<NonNullable<Hello["cluster"]>> = {}): Hello {
-  const cluster = { id: "ours", isLeader: false, voterUrls: [], forkId: "", isRemoved: false, ...more };
-  return peer(name, { volume: "used", memberId: name, cluster });
+export function running(name: string, more: Partial<ClusterReport> = {}): Hello {
+  return peer(name, { volume: "used", memberId: name, cluster: clusterReport(more) });
 }
 
 /** A survey in which `--peers` lists exactly these processes, and all of them answer. */

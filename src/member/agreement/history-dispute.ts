@@ -140,7 +140,7 @@ export class HistoryDispute {
     if (members.length === 1)
       return notChecked(name, "There is no other member to compare the history with.");
     if (history.own === undefined)
-      return notChecked(name, "Histories are compared once all members run a release later than 0.4.0.");
+      return notChecked(name, "The history is compared once this member has caught up with a leader.");
     if (this.#rounds.unconfirmed >= repetitions && !history.isConfirmed()) {
       const others = members.filter(({ ID }) => history.differences.has(ID));
       return failed(

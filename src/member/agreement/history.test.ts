@@ -1,7 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
 import { everything, installed, lines, outrun, put, shortLog } from "../../../test/sim/lagging";
-import { digestLevel } from "../../base/feature-level";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import type { Member, MemberOptions } from "../member";
 
@@ -45,12 +44,16 @@ test("evidence expires, and missing evidence is no difference", () => {
   cluster.until(() => cluster.running().every((member) => conditionOf(member).state === "verified"));
 });
 
-test("below the feature level, messages carry no digest", () => {
-  const cluster = clusterOf(3, { newestLevel: digestLevel - 1 });
-  cluster.network.filter = ({ history }) => history === undefined;
-  cluster.clock.settle(cluster.followers()[0]!.write(put("k")));
-  expect(cluster.leader().state.digest).toBeUndefined();
-  expect(conditionOf(cluster.leader()).overdue).toBeUndefined();
+test("a founder without a quorum has no digest to compare yet", () => {
+  const cluster = new Cluster(3, 1);
+  const member = cluster.open(cluster.nodes[0]!);
+  cluster.clock.run(20_000);
+  expect(member.state.digest).toBeUndefined();
+  expect(conditionOf(member)).toEqual({
+    name: "history",
+    state: "not-checked",
+    text: expect.stringContaining("caught up with a leader"),
+  });
 });
 
 test("a restarted member holds requests back until its history matches a quorum's", () => {

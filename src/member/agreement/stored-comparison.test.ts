@@ -2,7 +2,6 @@ import { expect, spyOn, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
 import { put } from "../../../test/sim/lagging";
 import { alterState, writesBeforeAltering } from "../../../test/tools/alter-state";
-import { storedComparisonLevel } from "../../base/feature-level";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
 import { replicatedParts } from "../../state/database/stored-tables";
 import type { Member, MemberOptions } from "../member";
@@ -24,7 +23,7 @@ const untilAll = (cluster: Cluster, state: string) =>
 function started(size: number, options: Partial<MemberOptions> = {}, writes = 3) {
   const cluster = new Cluster(size, 1, options).start();
   const leader = cluster.leader();
-  cluster.clock.settle(leader.reachesLevel(storedComparisonLevel));
+  cluster.clock.settle(leader.ready());
   cluster.clock.settle(Promise.all(Array.from({ length: writes }, (_, at) => leader.write(put(`k${at}`)))));
   cluster.clock.run(200);
   return { cluster, leader, followers: cluster.followers() };
@@ -115,12 +114,13 @@ test("a member that cannot hash its state becomes overdue, but is not fenced", (
 });
 
 test.each([
-  [1, storedComparisonLevel, "no other voter"],
-  [3, storedComparisonLevel - 1, "feature level 7"],
-])("%d members at level %d are not compared", (size, newestLevel, text) => {
-  const { cluster, leader } = started(size, { newestLevel });
+  [1, "no other voter"],
+  [3, "caught up with a leader"],
+])("the only running member of %d is not compared", (size, text) => {
+  const cluster = new Cluster(size, 1);
+  const member = cluster.open(cluster.nodes[0]!);
   cluster.clock.run(10_000);
-  expect(conditionOf(leader)).toEqual({
+  expect(conditionOf(member)).toEqual({
     name: "stored-state",
     state: "not-checked",
     text: expect.stringContaining(text),

@@ -106,7 +106,7 @@ export class StoredEvidence {
     if (state.cluster.configuration().voters.every((id) => id === member.id))
       return "There is no other voter to compare the stored state with.";
     if (state.featureLevel >= storedComparisonLevel) return undefined;
-    return `The stored state is compared once all members support feature level ${storedComparisonLevel}.`;
+    return "The stored state is compared once this member has caught up with a leader.";
   }
 
   #condition(): Condition {

@@ -5,6 +5,7 @@ import { isCurrent } from "../backlog";
 import { ClusterChanges } from "../membership/cluster-changes";
 import { FeatureLevel } from "../membership/feature-level";
 import { holdCondition, ownLevels, tooLateText } from "../membership/held-level";
+import { incompatiblePeersCondition } from "../membership/incompatible-peers";
 import { LeaderTransfer } from "../membership/leader-transfer";
 import { Membership } from "../membership/membership";
 import { OutdatedVoters } from "../membership/outdated";
@@ -59,6 +60,7 @@ export function assembleCluster(
     const isInSync = view.leader !== noMember && isCurrent(state.appliedIndex + 1, raft.briefStatus());
     return holdCondition(options, state.featureLevel, isInSync);
   });
+  core.conditions.add(() => incompatiblePeersCondition(state, peers));
   const guard = new QuorumGuard({ ...core, member, calls: requests.calls });
   const membership = new Membership({
     ...core,

@@ -10,7 +10,7 @@ import type { RequestParts } from "./requests";
 import type { SpaceParts } from "./space";
 
 export function assemblePriority(
-  member: { readonly isStuck: boolean; linearizable(): Promise<void> },
+  member: { readonly isStuck: boolean },
   core: Core,
   parts: RequestParts & ClusterParts & SpaceParts & HealthParts & { readonly managed: ManagedCluster },
 ): LeaderPriority {
@@ -40,7 +40,6 @@ export function assemblePriority(
     // While the cluster shrinks, a member that is about to be removed must not get leadership.
     isPaused: () =>
       managed.isEnabled && (managed.record?.isPaused === true || managed.record?.isShrinking === true),
-    linearizable: () => member.linearizable(),
     nameOf: (id) => state.cluster.members().find(({ ID }) => ID === id)?.name || hexId(id),
   });
 }

@@ -1,4 +1,5 @@
 /** Assembles the path of proposals and linearizable reads, and the calls between members. */
+import { floorOf } from "../../base/feature-level";
 import { noMember, type Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
 import { AlarmType } from "../../proto/gen/etcd/rpc_pb";
@@ -34,7 +35,6 @@ export interface RequestParts {
 
 export function assembleRequests(member: Host, core: Core): RequestParts {
   const { self, incarnation, state, loop, view, lifecycle } = core;
-  const featureLevel = () => state.featureLevel;
   const proposals = new Proposals(core.options.requestBytesMax);
   const reads = new Reads(state.appliedIndex);
   const isCorrupt = () =>
@@ -49,7 +49,6 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     ...core,
     proposals,
     reads,
-    featureLevel,
     // The alarm refuses writes, and the operator must still be able to remove members.
     mayAnswer: () => core.history.isConfirmed() || isCorrupt(),
     leader: () => view.leader,
@@ -58,7 +57,9 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     stuck: () => member.space.logIsFull,
   });
   const { calls } = router;
-  const envelopes = new Envelopes(self, incarnation, featureLevel);
+  // A member that is catching up has applied a low level, whose rules lack strict authorization, for example.
+  const floor = floorOf(core.options.newestLevel);
+  const envelopes = new Envelopes(self, incarnation, () => Math.max(state.featureLevel, floor));
   const writes = new Writes({
     ...core,
     member,

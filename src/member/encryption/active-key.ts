@@ -1,5 +1,4 @@
 /** Decides when a member begins to encrypt, changes its data key, and stops encrypting. */
-import { encryptionAtRestLevel } from "../../base/feature-level";
 import type { StateMachine } from "../../state/state-machine";
 import type { KeyRing } from "../../storage/encryption/key-ring";
 import type { MemberEvents, MemberOptions } from "../options";
@@ -11,7 +10,7 @@ interface KeyChoice {
   readonly ring: KeyRing;
   readonly options: Pick<MemberOptions, "bounds" | "dataKeyRotationMs">;
   readonly nowMs: number;
-  readonly state: Pick<StateMachine, "conversion" | "featureLevel">;
+  readonly state: Pick<StateMachine, "conversion">;
   /** Whether the last change of the active key is complete. By default, this is judged by the ring and the rows. */
   readonly isSettled?: boolean;
   readonly report: MemberEvents["log"];
@@ -31,13 +30,13 @@ export async function chooseActiveKey(choice: KeyChoice): Promise<void> {
     return report("info", "disabling encryption at rest");
   }
   const { bounds, dataKeyRotationMs = Infinity } = options;
-  // Below `encryptionAtRestLevel`, the member may still be downgraded to a release that cannot read encrypted files.
-  const mayBegin = ring.canEncrypt && state.featureLevel >= encryptionAtRestLevel;
   // A key also counts as old if its creation time is far in the future, which means that the clock was wrong. Rotation
   // by age waits for the previous one, or a short period would keep the old keys from ever being removed.
   const isOld = Math.abs(nowMs - (ring.activeSinceMs ?? nowMs)) >= dataKeyRotationMs && isSettled;
   const isDue =
-    active === undefined ? mayBegin : isOld || active.uses >= (bounds?.dataKeyUsesMax ?? usesMaxDefault);
+    active === undefined
+      ? ring.canEncrypt
+      : isOld || active.uses >= (bounds?.dataKeyUsesMax ?? usesMaxDefault);
   if (isDue) await rotateDataKey(ring, nowMs, report);
 }
 

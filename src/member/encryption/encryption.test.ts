@@ -3,10 +3,10 @@ import { expect, spyOn, test } from "bun:test";
 import { Cluster, type Node } from "../../../test/sim/cluster";
 import { installed, lines, outrun, put, sameState, shortLog } from "../../../test/sim/lagging";
 import { marksIn } from "../../../test/tools/marks";
-import { recordsLevel } from "../../base/feature-level";
 import { KeyRing, type MasterKeys } from "../../storage/encryption/key-ring";
 import { testMasterKey } from "../../storage/encryption/test-support";
 import type { Member, MemberOptions } from "../member";
+import { pausedJobs } from "../test-support";
 
 const mark = "secret-0123456789";
 
@@ -66,22 +66,19 @@ test("after encryption is enabled, the status lists rows and log until they are 
   expect([member.storage.encryption.status().pending, logHasMark(node)]).toEqual([[], false]);
 });
 
-test("a new directory is encrypted from its first entry, and an existing one waits for the feature level", () => {
+test("a new directory is encrypted from its first entry, and an existing one is converted", () => {
   const cluster = new Cluster(3, 1, { logSegmentBytes: 16 * 1024 });
-  const [fresh, existing, older] = cluster.nodes as [Node, Node, Node];
+  const [fresh, existing, third] = cluster.nodes as [Node, Node, Node];
   const keys = { masterKey: testMasterKey(1) };
   open(cluster, fresh, keys);
-  open(cluster, existing, {});
-  open(cluster, older, {}, { newestLevel: recordsLevel });
+  for (const node of [existing, third]) open(cluster, node, {});
   cluster.clock.settle(cluster.leader().write(put(mark)));
-  const waiting = open(cluster, existing, keys);
-  cluster.clock.run(5_000);
+  cluster.clock.run(1_000);
   expect([stateOf(fresh.member!), logHasMark(fresh)]).toEqual(["encrypted", false]);
-  expect([stateOf(waiting), logHasMark(existing)]).toEqual(["waiting", true]);
-  expect(existing.world.disk.list("/data")).not.toContain("keyring.json");
+  expect(logHasMark(existing)).toBe(true);
 
-  open(cluster, older, {});
-  cluster.until(() => stateOf(waiting) === "encrypted");
+  const converted = open(cluster, existing, keys);
+  cluster.until(() => stateOf(converted) === "encrypted");
   expect([logHasMark(existing), cluster.fatal()]).toEqual([false, []]);
 });
 
@@ -159,10 +156,10 @@ test("the status reports why an old data key is still in use", () => {
   node.world.disk.makeDirectory("/data/previews/open");
   cluster.clock.settle(member.storage.encryption.rotate());
   cluster.clock.run(15_000);
-  expect(member.pausedJobs()).toEqual([expect.stringContaining("snapshots are open")]);
+  expect(pausedJobs(member)).toEqual([expect.stringContaining("snapshots are open")]);
   node.world.disk.removeDirectory("/data/previews/open");
   cluster.until(() => stateOf(member) === "encrypted");
-  expect(member.pausedJobs()).toEqual([]);
+  expect(pausedJobs(member)).toEqual([]);
 });
 
 test("the status reports a step that hangs without an error", () => {
@@ -171,9 +168,9 @@ test("the status reports a step that hangs without an error", () => {
   spyOn(member.storage.housekeeping, "completeCheckpoint").mockReturnValue(new Promise(() => {}));
   cluster.clock.settle(member.storage.encryption.rotate());
   cluster.clock.run(60_000);
-  expect(member.pausedJobs()).toEqual([]);
+  expect(pausedJobs(member)).toEqual([]);
   const realMs = cluster.clock.monotonicMs.bind(cluster.clock);
   spyOn(cluster.clock, "monotonicMs").mockImplementation(() => realMs() + 3_600_000);
   cluster.clock.run(10_000);
-  expect(member.pausedJobs()).toEqual([expect.stringContaining("has been running for over an hour")]);
+  expect(pausedJobs(member)).toEqual([expect.stringContaining("has been running for over an hour")]);
 });

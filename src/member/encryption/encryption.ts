@@ -330,7 +330,7 @@ export class Encryption {
       masterKeyFailing: this.masterKeyProblem !== undefined,
     };
     if (ring.hasMasterKey && active === undefined) {
-      const reason = "encryption starts when all members run release 0.3.0 or later";
+      const reason = "the first data key has not been created yet";
       return { ...facts, state: "waiting", progress: 0, problem: problem ?? reason };
     }
     if (pending.length === 0)

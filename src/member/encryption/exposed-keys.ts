@@ -37,7 +37,7 @@ export class ExposedKeys {
     });
   }
 
-  /** Call this regularly. Never rejects: members that are unreachable or run an older release are told later. */
+  /** Call this regularly. Never rejects: unreachable members are told later. */
   async report(): Promise<void> {
     const { keyRing: ring, state, calls } = this.#parts;
     for (const { fingerprint } of ring.masterKeyId === undefined ? ring.keys.all() : []) {

@@ -10,7 +10,7 @@ type Facts = Partial<typeof bulkLoad>;
 function compressesAfter(ticks: Facts[]): boolean {
   let facts = bulkLoad;
   const totals = { ticks: 0, busyMs: 0, bytes: 0 };
-  const compressor = new EntryCompressor(compressInThreadPool, () => true);
+  const compressor = new EntryCompressor(compressInThreadPool, true);
   const budget = new CompressionBudget({
     options: {},
     clock: { monotonicMs: () => 100 * totals.ticks, processorBusyMs: () => totals.busyMs },

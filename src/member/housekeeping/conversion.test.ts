@@ -8,6 +8,7 @@ import { hashOf, objectValue } from "../../state/test-support";
 import { KeyRing } from "../../storage/encryption/key-ring";
 import { testMasterKey } from "../../storage/encryption/test-support";
 import type { Member } from "../member";
+import { pausedJobs } from "../test-support";
 
 const keys = 1_000;
 
@@ -124,11 +125,11 @@ test.each([
     world.clock.run(10_000);
     expect(member.space.usedBytes).toBeLessThan(quotaBytes);
     expect(member.storage.encryption.status().problem).toContain("raise --quota-backend-bytes");
-    expect(member.pausedJobs()).toEqual([expect.stringMatching(/^row conversion is paused: .*quota/)]);
+    expect(pausedJobs(member)).toEqual([expect.stringMatching(/^Row conversion is paused: .*quota/)]);
     world.clock.settle(member.stop());
     const again = startWithKey(2 * quotaBytes);
     world.clock.run(20_000);
-    expect([again.storage.encryption.status().state, again.pausedJobs()]).toEqual(["encrypted", []]);
+    expect([again.storage.encryption.status().state, pausedJobs(again)]).toEqual(["encrypted", []]);
   },
 );
 
@@ -151,16 +152,21 @@ test("jobs report when they are waiting for a reader or for disk space", () => {
   const value = create(CompactionRequestSchema, { revision: BigInt(member.state.revision) });
   world.clock.settle(member.write({ case: "compaction", value }));
   world.clock.run(10_000);
-  expect(member.pausedJobs()).toEqual([expect.stringMatching(/^compaction is paused: .* still needs/)]);
+  expect(pausedJobs(member)).toEqual([expect.stringMatching(/^Compaction is paused: .* still needs/)]);
   world.fillDataDisk(true);
   put(member, 0).catch(() => {});
   world.clock.run(2_000);
   member.storage.housekeeping.defragmentation.runInBackground();
-  expect(member.pausedJobs()).toEqual(
-    ["compaction", "defragmentation"].map((job) => `${job} is paused: the disk is full; free up disk space`),
+  expect(pausedJobs(member)).toEqual(
+    ["Checkpointing", "Compaction", "Defragmentation"].map(
+      (job) => `${job} is paused: the disk is full; free up disk space.`,
+    ),
   );
   world.fillDataDisk(false);
   pin.release();
   world.clock.run(10_000);
-  expect(member.pausedJobs()).toEqual([]);
+  expect(pausedJobs(member).filter((text) => !text.startsWith("Checkpointing"))).toEqual([]);
+  // An idle member attempts its next checkpoint within a minute.
+  world.clock.run(60_000);
+  expect(pausedJobs(member)).toEqual([]);
 });

@@ -1,6 +1,5 @@
 /** Runs the conversion of rows (`state/mvcc/conversion.ts`) in short steps, with pauses between them. */
 import { isDamage } from "../../state/database/damage";
-import { allowanceEndLevel } from "../../base/feature-level";
 import type { ConversionTarget } from "../../state/mvcc/conversion";
 import type { StateMachine } from "../../state/state-machine";
 import { emptyStateBytes } from "../../storage/sqlite";
@@ -14,7 +13,7 @@ import { diskIsFull, Pause } from "./pause";
 interface ConversionParts extends Uses<"clock" | "report"> {
   readonly state: Pick<
     StateMachine,
-    "conversion" | "conversionStep" | "journal" | "database" | "sizes" | "fileBytes" | "featureLevel"
+    "conversion" | "conversionStep" | "journal" | "database" | "sizes" | "fileBytes"
   >;
   readonly options: Pick<MemberOptions, "compression" | "quotaBytes" | "bounds">;
   readonly commits: Pick<Commits, "schedule" | "whenWritable">;
@@ -85,13 +84,10 @@ export class RowConversion {
     };
   }
 
-  /**
-   * Whether the inherited quota allowance can end. False during an upgrade, because 0.4.0 members still admit writes
-   * above the quota.
-   */
+  /** Whether the inherited quota allowance can end. */
   get #fitsWithoutAllowance(): boolean {
     const { state, options } = this.parts;
-    if (state.conversion.lateBytes === undefined || state.featureLevel < allowanceEndLevel) return false;
+    if (state.conversion.lateBytes === undefined) return false;
     return options.quotaBytes < 0 || state.fileBytes - emptyStateBytes <= finalShareMax * options.quotaBytes;
   }
 

@@ -4,7 +4,6 @@ import { create } from "@bufbuild/protobuf";
 import { installed, lagging, lines, outrun } from "../../../test/sim/lagging";
 import { World } from "../../../test/sim/world";
 import { refuse } from "../../base/errors";
-import { allowanceEndLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import { Generation } from "../../state/database/generation";
 import { rowFormKind } from "../../state/mvcc/conversion";
@@ -41,7 +40,7 @@ function deferAllRows({ state }: Member): void {
 /** Sets up a database whose rows all await compression. `restart` replaces the running member with a new one. */
 function inherited() {
   const world = new World();
-  const member = world.start({ compression: true, newestLevel: allowanceEndLevel - 1 });
+  const member = world.start({ compression: true });
   world.clock.run(2_000);
   member.state.store.rows.codec.compresses = false;
   const puts = Array.from({ length: keys }, (_, at) => put(member, `/pods/${at}`, objectValue(at).repeat(2)));
@@ -82,11 +81,15 @@ test("a restart between the conversion and the shrinking of the file rejects no 
   world.clock.settle(put(member, "probe"));
 });
 
-test("the allowance lasts until the upgrade is finished and the file fits, and does not return", () => {
-  const { world, restart } = inherited();
-  const { state } = restart({ newestLevel: allowanceEndLevel - 1 });
-  world.clock.run(5_000);
+test("the allowance lasts until the file fits, and does not return", () => {
+  // An equal database shows the size after the conversion.
+  const twin = inherited();
+  const { state } = twin.restart();
+  twin.world.clock.run(5_000);
   const bytes = state.fileBytes - emptyStateBytes;
+  const { world, restart } = inherited();
+  restart({ quotaBytes: bytes / 1.05 });
+  world.clock.run(5_000);
   const putAt = (share: number): void => {
     const member = restart({ quotaBytes: bytes / share });
     world.clock.run(3_000);
@@ -97,7 +100,7 @@ test("the allowance lasts until the upgrade is finished and the file fits, and d
 });
 
 test("a snapshot with deferred rows is converted, although it exceeds the receiver's quota", () => {
-  const { cluster, leader, node } = lagging({ compression: true, newestLevel: allowanceEndLevel - 1 });
+  const { cluster, leader, node } = lagging({ compression: true });
   cluster.crash(node);
   cluster.network.heal();
   cluster.clock.run(3_000);

@@ -25,7 +25,7 @@ const pollMs = 1_000;
 
 export class LogScrub {
   /** Why known damage has not been removed yet. */
-  pauseReason: string | undefined;
+  #pauseReason: string | undefined;
   readonly #bounds: ScrubBounds;
   readonly #evidence: Evidence;
   #failure: string | undefined;
@@ -41,10 +41,10 @@ export class LogScrub {
   }
 
   condition(): Condition {
-    if (this.pauseReason === undefined)
+    if (this.#pauseReason === undefined)
       return this.#evidence.condition("log-scrub", "The Raft log", this.#failure);
     const remedy = "Check the disk. The damaged part of the log is replaced automatically.";
-    return failed("log-scrub", `The repair of the Raft log is paused: ${this.pauseReason}.`, remedy);
+    return failed("log-scrub", `The repair of the Raft log is paused: ${this.#pauseReason}.`, remedy);
   }
 
   /** Starts to replace the log because one of its files is gone, unless a scrub is running. */
@@ -63,14 +63,14 @@ export class LogScrub {
     this.#evidence.attempted();
     this.#run().then(
       () => {
-        this.pauseReason = this.#failure = undefined;
+        this.#pauseReason = this.#failure = undefined;
         this.#evidence.passed();
         this.#dueAtMs = clock.monotonicMs() + this.#bounds.intervalMs;
       },
       (error: unknown) => {
         if (lifecycle.stopping) return;
         this.#failure = messageOf(error);
-        if (this.pauseReason !== undefined) this.pauseReason = messageOf(error);
+        if (this.#pauseReason !== undefined) this.#pauseReason = messageOf(error);
         this.#dueAtMs = clock.monotonicMs() + this.#bounds.retryMs;
         report("warn", "could not verify the Raft log; will retry", { error: messageOf(error) });
       },
@@ -100,7 +100,7 @@ export class LogScrub {
   async #replace(file: string): Promise<void> {
     const { log, loop, housekeeping } = this.parts;
     const wait = (reason = "waiting for a checkpoint"): Promise<void> => {
-      this.pauseReason = `${reason}. ${file} is damaged, so do not restart this member`;
+      this.#pauseReason = `${reason}. ${file} is damaged, so do not restart this member`;
       return this.#pause(pollMs);
     };
     // A new leader may overwrite entries of the older segments, which then need another new segment.

@@ -114,6 +114,8 @@ test.each<[string, (disk: SavingMember["world"]["disk"], path: string) => void]>
 test("a scrub leaves an intact log alone", () => {
   const saving = new SavingMember(1, { scrub: { intervalMs: 1_000 } });
   saving.work(5_000);
-  expect([saving.member.raft.status().startIndex, saving.member.pausedJobs()]).toEqual([0, []]);
+  const scrubs = saving.member.conditions.list().filter(({ name }) => name.endsWith("scrub"));
+  expect(scrubs.map(({ state }) => state)).toEqual(["verified", "verified"]);
+  expect(saving.member.raft.status().startIndex).toBe(0);
   expect(saving.messages.join()).not.toContain("damaged");
 });

@@ -74,11 +74,6 @@ export class Scrub {
     return this.#pass?.audit.share;
   }
 
-  /** Why the last attempt failed, unless it found damage. Undefined once a scrub has succeeded. */
-  get pauseReason(): string | undefined {
-    return this.#failure;
-  }
-
   condition(): Condition {
     if (this.parts.damage.current === undefined)
       return this.#evidence.condition("scrub", "The database", this.#failure);

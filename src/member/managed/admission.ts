@@ -1,5 +1,5 @@
 /** Decides whether a member may begin to join: in place of its old id (a repair), or in a free place. */
-import { standbyLevel } from "../../base/feature-level";
+import { floorLevel } from "../../base/feature-level";
 import { formatDurationMs } from "../../base/text/duration";
 import { shortened } from "../../base/text/format";
 import { shellQuoted } from "../../base/text/shell-words";
@@ -19,7 +19,6 @@ import {
   surplusOf,
   type Update,
 } from "./facts";
-import { leftBehindObstacle } from "./moves";
 import { type JoinAnswer, type JoinRequest, reasonCharactersMax, type Waiting } from "./protocol";
 
 /** The second repair of a name waits this long after the first. Each further one waits twice as long. */
@@ -117,10 +116,11 @@ function applicantObstacle(
 
 /** An older release could never connect, so it must not displace a member. Nobody upgrades a machine that its member has left. */
 function releaseObstacle(request: JoinRequest, { featureLevel }: Facts): Waiting | undefined {
-  const { name, peerUrls, newestLevel = standbyLevel } = request;
-  if (newestLevel >= featureLevel) return undefined;
+  const { name, peerUrls, newestLevel = 0 } = request;
+  const needed = Math.max(featureLevel, floorLevel);
+  if (newestLevel >= needed) return undefined;
   const message =
-    `the process of ${name} at ${peerUrls[0]} needs a release that supports feature level ${featureLevel}; ` +
+    `the process of ${name} at ${peerUrls[0]} needs a release that supports feature level ${needed}; ` +
     `upgrade it, or stop it if ${name} has left that machine`;
   return { reason: "unreachable", message };
 }
@@ -142,10 +142,7 @@ function holderObstacle(old: MemberRecord, request: JoinRequest, facts: Facts): 
     return { reason: "duplicate", message };
   }
   const hasMoved = !old.peerURLs.some((url) => request.peerUrls.includes(url));
-  if (!hasMoved) return undefined;
-  const leftBehind = leftBehindObstacle(holder, request, facts);
-  if (leftBehind !== undefined) return leftBehind;
-  if (facts.silentMs(old.ID) >= movedMs) return undefined;
+  if (!hasMoved || facts.silentMs(old.ID) >= movedMs) return undefined;
   const message =
     `${holder} has the same name; it will be replaced after it has been unreachable for ` +
     `${formatDurationMs(movedMs)}`;

@@ -3,10 +3,8 @@
  * starts after a pause or a new size has been acknowledged.
  */
 import { refuse, refuseApplied, StoreError } from "../../base/errors";
-import { managedModeLevel, namedMembersLevel } from "../../base/feature-level";
 import { plural } from "../../base/text/format";
 import { type ClusterId, hexId, type LogIndex, type MemberId, type Term } from "../../base/ids";
-import { etcdClusterVersion } from "../../base/version";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import { restoredText } from "../../state/lineage";
 import { recordLimits } from "../../state/database/named-records";
@@ -231,13 +229,6 @@ export class Controller {
     const { formed, size: flag } = this.options;
     this.#waiting = formed === undefined ? this.#adoptionObstacle() : undefined;
     if (this.#waiting !== undefined) return false;
-    if (state.featureLevel < managedModeLevel) {
-      // Every member has shown that it knows managed mode. A founder that lost its volume since would otherwise keep
-      // the level down, and could never be repaired.
-      const version = etcdClusterVersion;
-      const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel: managedModeLevel };
-      await this.#propose({ case: "clusterVersion", value });
-    }
     const size = formed?.size ?? Math.max(flag, state.cluster.configuration().voters.length);
     const restored = state.lineage?.restored;
     const step: NewStep =
@@ -356,7 +347,6 @@ export class Controller {
   }
 
   async #change(change: NamedChange): Promise<Verdict> {
-    if (this.parts.state.featureLevel < namedMembersLevel) throw refuse("olderMembers");
     const decided = await this.#decide((facts) => decideChange(change, facts));
     if ("reason" in decided) return { waiting: decided };
     await this.#write(decided);
@@ -426,7 +416,7 @@ export class Controller {
   }
 
   #facts(quorumProblem: QuorumCheck = quorumCheckOf(undefined)): AdmissionFacts {
-    const { self, raft, state, peers, clock, member } = this.parts;
+    const { self, state, peers, clock, member } = this.parts;
     const probes = this.#probes;
     const record = this.record.read();
     if (record === undefined) throw refuse("notManaged");
@@ -441,9 +431,6 @@ export class Controller {
       applicants: this.#recentApplicants().flatMap(([name, { wantsFreePlace }]) =>
         wantsFreePlace ? [name] : [],
       ),
-      lastIndex: raft.briefStatus().lastIndex,
-      machineOf: (id) => probes.answerOf(id)?.machine,
-      receiptOf: (id) => raft.newestReceipts().get(id),
       isRemoved: (id) => state.cluster.isRemoved(id),
       isConnected: (id) => id === self || peers.activeSinceMs(id) !== undefined,
       quorumProblem,
@@ -466,12 +453,8 @@ export class Controller {
     while (steps.length > stepsMax || (steps.length > 1 && isTooLarge())) steps.shift();
     const ifVersion = state.namedRecords.versionOf(managedKind, managedName);
     const value = state.namedRecords.changeOf(managedKind, managedName, next, { ifVersion, byMember: true });
-    await this.#propose({ case: "record", value });
-    this.record.written();
-  }
-
-  async #propose(operation: Command["operation"]): Promise<void> {
-    const result = await this.parts.member.propose(operation, undefined, this.term);
+    const result = await member.propose({ case: "record", value }, undefined, this.term);
     if (result.kind === "refused") throw refuseApplied(result);
+    this.record.written();
   }
 }

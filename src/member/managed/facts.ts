@@ -1,6 +1,5 @@
 /** What the leader knows when it decides a step, and the questions that several decisions ask. */
-import { hexId, type LogIndex, type MemberId } from "../../base/ids";
-import type { Receipt } from "../../consensus/types";
+import { hexId, type MemberId } from "../../base/ids";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
 import type { Join, ManagedRecord, StepKind } from "../../state/managed-record";
 import type { QuorumCheck } from "../membership/quorum-guard";
@@ -13,12 +12,6 @@ export interface Facts {
   readonly featureLevel: number;
   /** In log time. */
   readonly nowMs: number;
-  /** The index of the last entry in the leader's log. */
-  readonly lastIndex: LogIndex;
-  /** The machine that the member reported in the latest probe. */
-  machineOf(id: MemberId): string | undefined;
-  /** The last committed entry that a voter is known to have acknowledged. */
-  receiptOf(id: MemberId): Receipt | undefined;
   isRemoved(id: MemberId): boolean;
   isConnected(id: MemberId): boolean;
   readonly quorumProblem: QuorumCheck;

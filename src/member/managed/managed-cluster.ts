@@ -195,7 +195,7 @@ export class ManagedCluster {
     await this.#ask({ kind: "scale", size }, VerdictShape);
   }
 
-  /** Resolves when the request is committed, or with the leader's objection. Refusals: `notManaged`, `olderMembers`. */
+  /** Resolves when the request is committed, or with the leader's objection. Refusal: `notManaged`. */
   async change(change: NamedChange): Promise<Waiting | undefined> {
     return (await this.#ask({ kind: "change", change }, VerdictShape)).waiting;
   }
@@ -344,11 +344,7 @@ export class ManagedCluster {
     if (this.#isRolledBack || fence.reason !== undefined) throw refuse("stopped");
     const isHealthy = member.health.damage.problem === undefined && !member.isStuck;
     const notices = [...this.notices];
-    const flags = managed && {
-      size: managed.size,
-      ...(managed.machine !== undefined && { machine: managed.machine }),
-      hasPartialList: managed.hasPartialList === true,
-    };
+    const flags = managed && { size: managed.size, hasPartialList: managed.hasPartialList === true };
     const fork = managed?.fork && { fork: managed.fork };
     return { ...flags, ...this.recoveryFlags, ...fork, isHealthy, appliedIndex: state.appliedIndex, notices };
   }
@@ -373,9 +369,7 @@ export class ManagedCluster {
         if (view.leader !== noMember)
           return await calls.callLeader({ ...requestMethod, response: json(shape) }, request, leftMs);
       } catch (error) {
-        // A leader of an earlier release does not know the call.
-        if (error instanceof PeerCallError)
-          throw refuse(this.record === undefined ? "notManaged" : "timeout");
+        if (error instanceof PeerCallError) throw refuse("timeout");
         if (!isRefusal(error, "notLeader", "leaderChanged", "recordChanged")) throw error;
       }
       await member.pause(retryMs);

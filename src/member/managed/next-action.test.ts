@@ -32,11 +32,8 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     self: 3n,
     record,
     members,
-    featureLevel: 8,
+    featureLevel: 9,
     nowMs: 0,
-    lastIndex: 0,
-    machineOf: () => undefined,
-    receiptOf: () => undefined,
     isRemoved: () => false,
     isConnected: isUp,
     quorumProblem: () => "m0 is unreachable",
@@ -50,8 +47,8 @@ test("shrinking removes a surplus learner first, because its join blocks the rep
     kind: "change",
     change: { type: "remove", id: 4n },
   });
-  const rejected = { ...facts, isConnected: () => false, isInSync: () => false };
-  expect(nextAction({ ...rejected, record: { ...record, size: 4, isShrinking: false } })).toMatchObject({
-    waiting: { message: expect.stringContaining("a release that supports feature level 8") },
+  const disconnected = { ...facts, isConnected: () => false, isInSync: () => false };
+  expect(nextAction({ ...disconnected, record: { ...record, size: 4, isShrinking: false } })).toMatchObject({
+    waiting: { message: "the learner m3 is not connected" },
   });
 });

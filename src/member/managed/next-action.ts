@@ -26,7 +26,6 @@ import {
   type Update,
   votersOf,
 } from "./facts";
-import { newMoves } from "./moves";
 import { completedAddition } from "./named-change";
 import type { Waiting } from "./protocol";
 import { resized } from "./resize";
@@ -56,8 +55,7 @@ export function noQuorumWithout(name: string, id: MemberId | undefined, facts: F
 
 /** Undefined if the cluster is as intended. */
 export function nextAction(facts: Facts): Action | undefined {
-  // A move is recognized by the earlier address, which `newAddresses` may drop.
-  const update = completedStep(facts) ?? newMoves(facts) ?? newAddresses(facts);
+  const update = completedStep(facts) ?? newAddresses(facts);
   if (update !== undefined) return { kind: "update", ...update };
   const { record } = facts;
   if (record.isPaused) return { kind: "wait", waiting: paused };
@@ -202,16 +200,10 @@ function advanceLearner(join: Join, facts: Facts): Action {
       ...joinStep(facts.record, join, { isSuspended: true }, "join-suspended", reason),
     };
   }
-  // Releases up to 0.7.0 do not state their level, so one of them may be admitted, and then rejected in the handshake.
-  const release = `a release that supports feature level ${facts.featureLevel}`;
-  const progress = facts.isConnected(id) ? "is catching up" : `is not connected; it must run ${release}`;
+  const progress = facts.isConnected(id) ? "is catching up" : "is not connected";
   const state = problem === undefined ? progress : `cannot be promoted yet: ${problem}`;
   const waiting: Waiting = isSilent
-    ? {
-        reason: "unreachable",
-        member: name,
-        message: `the learner ${name} is unreachable; start it with ${release}`,
-      }
+    ? { reason: "unreachable", member: name, message: `the learner ${name} is unreachable; start it` }
     : { reason: "catching-up", member: name, message: `the learner ${name} ${state}` };
   return { kind: "wait", waiting };
 }

@@ -6,7 +6,7 @@ import { unlessExpected } from "../membership/quorum-guard";
 import { json, peerMethod } from "../requests/peer-method";
 import { type Probe, ProbeShape } from "./protocol";
 
-/** Releases up to 0.7.0 require a log index, and check that they have that entry. */
+/** Release 0.8.0 requires `index`, although it does not use it. */
 const ProbeRequestShape = Type.Object({ index: Type.Integer({ minimum: 0 }) });
 
 export const probeMethod = peerMethod("managed-probe", json(ProbeRequestShape), json(ProbeShape));
@@ -66,7 +66,6 @@ export class Probes {
   async #ask(id: MemberId): Promise<Probe | undefined> {
     const { self, calls, peers, electionTimeoutMs } = this.parts;
     if (id !== self && peers.activeSinceMs(id) === undefined) return undefined;
-    // Earlier releases do not know the call.
     return unlessExpected(calls.call(id, probeMethod, { index: 0 }, electionTimeoutMs));
   }
 

@@ -62,7 +62,7 @@ export const WaitingShape = Type.Object({
   message: Type.String(),
   /** The name of the member that waits, if the leader reports it. */
   member: Type.Optional(Type.String()),
-  /** These two are absent up to release 0.5.0. Any cause is accepted, because a newer release may have more. */
+  /** Any cause is accepted, because a newer release may have more. */
   cause: Type.Optional(Type.Unsafe<WaitCause>(Type.String())),
   idlePeers: Type.Optional(Type.Array(IdlePeerShape)),
 });
@@ -110,7 +110,7 @@ export const JoinRequestShape = Type.Object({
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   space: Type.Optional(FreeSpaceShape),
-  /** The newest feature level of the applicant's release. Absent up to release 0.7.0. */
+  /** The newest feature level of the applicant's release. Optional, so that a release below the floor is told why it is refused. */
   newestLevel: Type.Optional(Type.Integer()),
   /** Present if the member was fenced. `retains` is the set-aside directory of an earlier divergence, if it still exists. */
   diverged: Type.Optional(
@@ -127,7 +127,7 @@ export const JoinAnswerShape = Type.Union([
     members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
     fork: Type.Optional(ForkShape),
   }),
-  /** Ask again with this value of `replaces`. `peerUrl` is where that member is registered; it is absent up to release 0.7.0. */
+  /** Ask again with this value of `replaces`. `peerUrl` is where that member is registered. */
   Type.Object({
     kind: Type.Literal("replaces"),
     id: Type.Optional(HexId),
@@ -171,17 +171,15 @@ export type ListedPeer = Static<typeof ListedPeerShape>;
 
 /** What a member answers to the leader's probe. */
 export const ProbeShape = Type.Object({
-  /** See `ManagedOptions.machine`. Absent up to release 0.6.0. */
-  machine: Type.Optional(Type.String()),
   /** Its `--cluster-size`. Absent if it does not run in managed mode. */
   size: Type.Optional(Type.Integer({ minimum: 1 })),
   /** True if its `--peers` is too short to form a cluster. */
   hasPartialList: Type.Optional(Type.Boolean()),
-  /** Its `--peers`, if that is a fixed list. This and the next field are absent up to release 0.6.0. */
+  /** Its `--peers`, if that is a fixed list. */
   listedPeers: Type.Optional(Type.Array(ListedPeerShape)),
   /** True if `--restore-from` is set. */
   restores: Type.Optional(Type.Boolean()),
-  /** The latest forced recovery that its data descends from. Absent up to release 0.6.0. */
+  /** The latest forced recovery that its data descends from. */
   fork: Type.Optional(ForkShape),
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),
@@ -192,8 +190,6 @@ export const ProbeShape = Type.Object({
 export type Probe = Static<typeof ProbeShape>;
 
 export interface ManagedOptions {
-  /** The host name and the advertised peer URL. The leader notices a move when this text changes (`moves.ts`). */
-  readonly machine?: string;
   /** `--cluster-size`. It counts only when the cluster becomes managed. */
   readonly size: number;
   /** Whether `--peers` is a fixed list that is too short to form a cluster, or a DNS name. */

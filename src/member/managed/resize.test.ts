@@ -28,7 +28,7 @@ test.each([
     const addresses = ["db-0", "db-1", "db-2"].map((name) => ({ name, peerUrl: name }));
     const lists = { joins: [], departed: [], addresses, repairs: [], steps: [] };
     const record: ManagedRecord = { size: 3, isPaused: false, isShrinking: false, ...lists };
-    const facts = { self: 1n, record, members, isOutsideKubernetes, machineOf() {} } as unknown as Facts;
+    const facts = { self: 1n, record, members, isOutsideKubernetes } as unknown as Facts;
     expect(surplusOf({ members, record: resized(names.length, facts) }).map(({ name }) => name)).toEqual([
       ...removed,
     ]);

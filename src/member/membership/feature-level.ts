@@ -2,9 +2,13 @@
  * Raises the feature level of the cluster when all members are connected and support a newer one. Until then
  * all members write only what the oldest release among them understands. Afterwards members of older releases
  * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible. `held-level.ts` postpones that.
+ *
+ * A cluster below the floor cannot serve, so a quorum raises it at least that far. A new or restored one gets the newest
+ * level at once, because the founders that are missing have never started.
  */
+import { quorumHolds } from "../../consensus/quorum";
 import type { Raft } from "../../consensus/raft";
-import { currentEtcdVersionLevel } from "../../base/feature-level";
+import { floorOf } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import type { Clock } from "../../base/ports";
 import type { Command } from "../../proto/gen/keelson/command_pb";
@@ -12,6 +16,7 @@ import type { ManagedRecord } from "../../state/managed-record";
 import type { StateMachine } from "../../state/state-machine";
 import { etcdClusterVersion } from "../../base/version";
 import type { Peers } from "../ports";
+import { isPublished } from "./publication";
 
 /** How long a free place in a managed cluster delays a raise. A cluster that stays short reaches the level after this. */
 export const freePlaceMs = 3_600_000;
@@ -29,8 +34,8 @@ interface FeatureLevelParts {
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   /** Called with the level at the start, and with each later one. */
   readonly reached: (level: number) => void;
-  /** Proposes an operation that is only valid in this term. Never rejects. */
-  readonly propose: (operation: Command["operation"], onlyInTerm: Term) => Promise<void>;
+  /** With `onlyInTerm`, the proposal requires that this member leads in that term. Never rejects. */
+  readonly propose: (operation: Command["operation"], onlyInTerm?: Term) => Promise<void>;
 }
 
 export class FeatureLevel {
@@ -44,34 +49,28 @@ export class FeatureLevel {
     parts.reached(this.#reported);
   }
 
-  /**
-   * Must be called every second, and when a member has started. Without the latter, a new cluster that loses a member
-   * in its first second would have neither users nor restores until that member is back.
-   */
+  /** Must be called every second, and when a member has started, so that its start does not wait for the next call. */
   check(): void {
     const { raft, state, newest, propose, report } = this.parts;
     if (state.featureLevel > this.#reported) {
       this.#reported = state.featureLevel;
-      report("all members know a newer feature level; members that run earlier releases can no longer join", {
+      report("raised the feature level; members that run earlier releases can no longer join", {
         featureLevel: state.featureLevel,
       });
       this.parts.reached(state.featureLevel);
     }
     if (this.#raising || state.featureLevel >= newest) return;
     const { role, term } = raft.briefStatus();
-    // Until the leader has applied the entries of earlier terms, it may not know all members.
-    const featureLevel = role === "leader" && state.appliedTerm === term ? this.#supportedByAll() : 0;
+    // Until the member has applied the entries of earlier terms, it may not know all members.
+    const featureLevel = state.appliedTerm === term ? this.#nextLevel() : 0;
     if (featureLevel <= state.featureLevel) {
       this.#delayedSinceMs = undefined;
       return;
     }
-    if (this.#waitsForFreePlace()) return;
+    if (!this.#isBelowFloor && this.#waitsForFreePlace()) return;
     this.#raising = true;
-    // Members of earlier releases implement an earlier version of etcd, so the cluster version rises with the last of them.
-    const version =
-      (featureLevel < currentEtcdVersionLevel ? state.cluster.version : undefined) ?? etcdClusterVersion;
-    const value = { $typeName: "keelson.ClusterVersion" as const, version, featureLevel };
-    void propose({ case: "clusterVersion", value }, term).finally(() => {
+    const value = { $typeName: "keelson.ClusterVersion" as const, version: etcdClusterVersion, featureLevel };
+    void propose({ case: "clusterVersion", value }, role === "leader" ? term : undefined).finally(() => {
       this.#raising = false;
     });
   }
@@ -80,6 +79,20 @@ export class FeatureLevel {
   isTooNew(level: number): boolean {
     if (this.parts.newest < level) return true;
     return this.#others().some((id) => (this.parts.peers.newestLevel(id) ?? level) < level);
+  }
+
+  get #isBelowFloor(): boolean {
+    return this.parts.state.featureLevel < floorOf(this.parts.newest);
+  }
+
+  /** The level that this member may propose, or 0. */
+  #nextLevel(): number {
+    const { raft, peers, newest } = this.parts;
+    const { role, leader } = raft.briefStatus();
+    if (role === "leader") return this.#supportedByAll();
+    // A leader of the previous release would wait for all members. Any other leader raises the level itself.
+    const floor = floorOf(newest);
+    return peers.newestLevel(leader) === floor ? floor : 0;
   }
 
   #others(): MemberId[] {
@@ -97,12 +110,18 @@ export class FeatureLevel {
   }
 
   /**
-   * The newest level that all members support. Returns 0 if any member is disconnected, because that member may come
-   * back with an older release. That includes one that was admitted, but is not in the configuration yet.
+   * The newest level that all members support. A member that is away may come back with the previous release, so it allows
+   * only the floor. That includes one that is joining in managed mode, but no other member that has never started.
    */
   #supportedByAll(): number {
-    const { peers, newest, managedRecord } = this.parts;
-    if (managedRecord()?.joins.some(({ isAdded }) => !isAdded)) return 0;
-    return Math.min(newest, ...this.#others().map((id) => peers.newestLevel(id) ?? 0));
+    const { self, raft, state, peers, newest, managedRecord } = this.parts;
+    // Without a quorum, the members that would commit the raise are unknown, and might not be able to apply it.
+    const isConnected = (id: MemberId) => id === self || peers.newestLevel(id) !== undefined;
+    if (!quorumHolds(raft.briefStatus().configuration.voters, isConnected)) return 0;
+    const [floor, joins] = [floorOf(newest), managedRecord()?.joins ?? []];
+    if (joins.some(({ isAdded }) => !isAdded)) return floor;
+    const isAwaited = (id: MemberId) => joins.length > 0 || isPublished({ id, state });
+    const levelOf = (id: MemberId) => peers.newestLevel(id) ?? (isAwaited(id) ? floor : newest);
+    return Math.min(newest, ...this.#others().map(levelOf));
   }
 }

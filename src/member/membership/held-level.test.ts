@@ -2,10 +2,10 @@ import { create } from "@bufbuild/protobuf";
 import { expect, test } from "bun:test";
 import { Cluster, type Node, peerUrl } from "../../../test/sim/cluster";
 import { World } from "../../../test/sim/world";
-import { featuresByLevel, heldLevelMin, newestLevel, receiptsLevel } from "../../base/feature-level";
+import { featuresByLevel, floorLevel, newestLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
 import type { Member } from "../member";
-import { holdCondition } from "./held-level";
+import { holdCondition, ownLevels } from "./held-level";
 
 const heldLevel = newestLevel - 1;
 const put = { case: "put", value: create(PutRequestSchema, { key: Buffer.from("k") }) } as const;
@@ -77,25 +77,22 @@ test("a member that restarts or joins with a hold below the cluster's level work
 });
 
 test.each([
-  [
-    8,
-    8,
-    true,
-    "failed",
-    "Holding the feature level at 8. Waiting: detection of old copies of a member's disk.",
-  ],
-  [7, 7, true, "failed", "Waiting: running as a standby cluster; detection of old copies"],
-  [7, 8, true, "failed", "level 7 is no longer possible. Waiting: detection of old copies"],
-  [8, 9, false, "failed", "level 8 is no longer possible. No features are waiting."],
-  [8, 8, false, "not-checked", "not in sync"],
-  [9, 9, true, "verified", "Holding the feature level at 9. No features are waiting."],
+  [9, 9, true, "failed", "Holding the feature level at 9. Waiting: replacing the whole store while locks"],
+  [8, 9, true, "failed", "level 8 is no longer possible. Waiting: replacing the whole store"],
+  [9, 10, false, "failed", "level 9 is no longer possible. No features are waiting."],
+  [9, 9, false, "not-checked", "not in sync"],
+  [10, 10, true, "verified", "Holding the feature level at 10. No features are waiting."],
 ] as const)("a hold of %d at level %d (in sync: %p) is %s", (held, level, isInSync, state, text) => {
-  const condition = holdCondition({ heldLevel: held, newestLevel: receiptsLevel }, level, isInSync)!;
+  const condition = holdCondition({ heldLevel: held, newestLevel: 10 }, level, isInSync)!;
   expect(condition).toMatchObject({ state, text: expect.stringContaining(text) });
   expect(condition.advisory === true).toBe(state === "failed");
 });
 
+test("a hold below the floor is not announced, also by a member that is catching up", () => {
+  expect(ownLevels({ heldLevel: 8 }, 1)).toEqual({ oldest: 1, newest: floorLevel, supported: newestLevel });
+});
+
 test("every level that can be held back names its features", () => {
-  const levels = Array.from({ length: newestLevel - heldLevelMin }, (_, at) => heldLevelMin + 1 + at);
+  const levels = Array.from({ length: newestLevel - floorLevel }, (_, at) => floorLevel + 1 + at);
   expect([...featuresByLevel.keys()]).toEqual(levels);
 });

@@ -3,7 +3,13 @@
  * does not raise the cluster's level above it (`feature-level.ts`), and all members can return to such a release.
  */
 import { type Condition, notChecked, verified, warning } from "../../base/domain/condition";
-import { type FeatureLevels, featuresByLevel, levelsAt, newestLevel } from "../../base/feature-level";
+import {
+  type FeatureLevels,
+  featuresByLevel,
+  floorLevel,
+  levelsAt,
+  newestLevel,
+} from "../../base/feature-level";
 import type { MemberOptions } from "../options";
 
 export type LevelOptions = Pick<MemberOptions, "newestLevel" | "heldLevel">;
@@ -12,7 +18,9 @@ const conditionName = "feature-level";
 
 /** What a member announces while its cluster is at `level`. */
 export function ownLevels(options: LevelOptions, level: number): FeatureLevels {
-  const { heldLevel = Infinity, newestLevel: supported = newestLevel } = options;
+  const { newestLevel: supported = newestLevel } = options;
+  // A hold below the floor is too late, or the member would not have started (`server/low-hold.ts`).
+  const heldLevel = Math.max(options.heldLevel ?? Infinity, floorLevel);
   if (heldLevel >= supported) return { oldest: level, newest: supported };
   return levelsAt(level, { oldest: level, newest: heldLevel, supported });
 }

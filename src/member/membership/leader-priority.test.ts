@@ -1,24 +1,18 @@
 import { expect, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
-import { answerMoveLeader } from "../../../test/sim/priorities";
-import { recordsLevel } from "../../base/feature-level";
 import { DatabaseDamagedError } from "../../storage/jobs/job-thread";
 import type { Member, MemberOptions } from "../member";
 import { Candidacy } from "./candidacy";
 
 const stableMs = 2_000;
 
-/** Starts a cluster whose first leader is m1. A negative priority stands for the last release. */
+/** Starts a cluster whose first leader is m1. */
 function started(priorities: readonly number[], more: Partial<MemberOptions> = {}) {
   const cluster = new Cluster(priorities.length, 1, { priorityStableMs: stableMs, ...more });
-  cluster.nodes.forEach(({ options }, at) => {
-    const priority = priorities[at]!;
-    Object.assign(options, priority < 0 ? { newestLevel: recordsLevel } : { leaderPriority: priority });
-  });
+  cluster.nodes.forEach(({ options }, at) => Object.assign(options, { leaderPriority: priorities[at] }));
   Object.assign(cluster.nodes[0]!.options, { electionTimeoutMs: 500 });
   cluster.start();
   const member = (number: number): Member => cluster.nodes[number - 1]!.member!;
-  for (const running of cluster.running()) answerMoveLeader(running);
   expect(cluster.leader()).toBe(member(1));
   /** How long it takes until this member leads. */
   const msUntilLeader = (number: number): number => {
@@ -105,17 +99,10 @@ test("after stepping down, a member abstains until its disk has been healthy for
   expect(candidacy.isFit({ ...healthy, commit: 9 }, 2_100)).toBe(false);
 });
 
-test.each([0, -1])("an operator's transfer to a member with priority %d holds for a while", (priority) => {
-  const { cluster, member, msUntilLeader } = started([10, priority, 5]);
+test("an operator's transfer to a member with priority 0 holds for a while", () => {
+  const { cluster, member, msUntilLeader } = started([10, 0, 5]);
   cluster.clock.settle(member(1).priority.moveForOperator(member(2).id));
   expect(msUntilLeader(1)).toBeWithin(60 * stableMs, 66 * stableMs);
-});
-
-test("leadership is taken over from a member of the previous release", () => {
-  const { member, msUntilLeader, cluster } = started([-1, -1, 10]);
-  expect(msUntilLeader(3)).toBeWithin(stableMs, stableMs + 3_000);
-  cluster.clock.run(100);
-  expect(member(3).priority.latest?.reason).toBe("its leader priority is 10, while m1 has 0");
 });
 
 test("pausing managed mode suspends transfers", () => {

@@ -3,9 +3,7 @@
  * itself to the leader, which decides. While all priorities are 0, no message is sent.
  */
 import { type Static, Type } from "@sinclair/typebox";
-import { isMajority } from "../../base/domain/majority";
 import { messageOf, StoreError } from "../../base/errors";
-import { leaderPriorityLevel } from "../../base/feature-level";
 import { hexId, type LogIndex, type MemberId, noMember, type Term } from "../../base/ids";
 import type { Uses } from "../parts";
 import { PeerCallError } from "../requests/peer-calls";
@@ -26,7 +24,7 @@ const hexText: Codec<MemberId> = {
   encode: (id) => Buffer.from(hexId(id)),
   decode: (body) => BigInt(`0x${Buffer.from(body).toString()}`),
 };
-/** The call by which a follower asks the leader for a transfer. All releases answer it. */
+/** The call by which a follower asks the leader for a transfer. */
 export const moveLeaderMethod = peerMethod("move-leader", hexText, noBody);
 const OfferShape = Type.Object({
   priority: Type.Integer(),
@@ -62,7 +60,6 @@ interface LeaderPriorityParts extends Uses<"self" | "raft" | "peers" | "clock" |
   readonly condition: () => Condition;
   /** Whether managed mode wants leadership to stay. */
   readonly isPaused: () => boolean;
-  readonly linearizable: () => Promise<void>;
   readonly nameOf: (id: MemberId) => string;
   readonly report: (level: "info" | "warn", message: string, fields: Record<string, unknown>) => void;
 }
@@ -117,7 +114,7 @@ export class LeaderPriority {
   moveForOperator(to: MemberId): Promise<void> {
     const moved = this.parts.leaderTransfer.transferTo(to);
     if (this.parts.priority === 0 && this.#offers.size === 0) return moved;
-    return moved.then(() => this.#announceHold());
+    return moved.then(() => void this.#announceHold(to));
   }
 
   /** Must be called every second. */
@@ -136,10 +133,7 @@ export class LeaderPriority {
     const isFit = priority > 0 && this.#candidacy.isFit(condition(), nowMs);
     if (role === "leader") return this.#chooseSuccessor();
     if (priority === 0 || leader === noMember || leader === self) return;
-    const leaderLevel = this.parts.peers.newestLevel(leader);
-    if (leaderLevel === undefined) this.#eligibleSinceMs.clear();
-    else if (leaderLevel < leaderPriorityLevel) this.#claimFromOlder(leader, isFit);
-    else void this.#offer(leader, term, isFit);
+    void this.#offer(leader, term, isFit);
   }
 
   #noteLeader(leader: MemberId): void {
@@ -182,7 +176,7 @@ export class LeaderPriority {
   }
 
   #chooseSuccessor(): void {
-    const { raft, priority, leaderTransfer } = this.parts;
+    const { raft, priority } = this.parts;
     const { progress, transferee } = raft.status();
     const reaches = this.#reaches();
     const eligible = progress.flatMap(({ id, learner, match }) => {
@@ -195,20 +189,7 @@ export class LeaderPriority {
     const ranked = eligible.toSorted((a, b) => b.offer.priority - a.offer.priority);
     const next = ranked.find(({ id }) => this.#isDue(id) || this.#lossesOf(id) <= 1);
     if (next === undefined || !this.#isDue(next.id) || transferee !== noMember) return;
-    void this.#move(next.id, next.offer.priority, priority, () => leaderTransfer.transferTo(next.id));
-  }
-
-  /** A leader of an older release has priority 0 and knows no offers, so this member decides, and asks as an operator would. */
-  #claimFromOlder(leader: MemberId, isFit: boolean): void {
-    const { self, raft, calls, priority, electionTimeoutMs, linearizable } = this.parts;
-    const { voters } = raft.briefStatus().configuration;
-    const isEligible = isFit && voters.includes(self) && isMajority(this.#reaches(), voters.length);
-    this.#noteEligible(isEligible ? [self] : []);
-    if (!this.#isDue(self)) return;
-    void this.#move(self, priority, 0, async () => {
-      await linearizable();
-      await calls.call(leader, moveLeaderMethod, self, 3 * electionTimeoutMs);
-    });
+    void this.#move(next.id, next.offer.priority);
   }
 
   #noteEligible(ids: readonly MemberId[]): void {
@@ -225,17 +206,12 @@ export class LeaderPriority {
     return nowMs - (this.#eligibleSinceMs.get(id) ?? nowMs) >= factor * stableMs;
   }
 
-  async #move(
-    to: MemberId,
-    priority: number,
-    leaderPriority: number,
-    transfer: () => Promise<void>,
-  ): Promise<void> {
-    const { nameOf, report } = this.parts;
+  async #move(to: MemberId, priority: number): Promise<void> {
+    const { priority: leaderPriority, leaderTransfer, nameOf, report } = this.parts;
     const [name, from] = [nameOf(to), nameOf(this.#lastLeader)];
     const reason = `its leader priority is ${priority}, while ${from} has ${leaderPriority}`;
     this.#isMoving = true;
-    const error = await failureOf(transfer);
+    const error = await failureOf(() => leaderTransfer.transferTo(to));
     this.#isMoving = false;
     this.#eligibleSinceMs.clear();
     // If `to` does not lead at the next check, that counts as a loss: it has failed to take over, or given up at once.
@@ -254,19 +230,15 @@ export class LeaderPriority {
     this.#hold = { term, untilMs: clock.monotonicMs() + holdFactor * stableMs };
   }
 
-  /** Tells all voters: if the new leader runs an older release, the others must hold back themselves. */
-  #announceHold(): void {
+  async #announceHold(leader: MemberId): Promise<void> {
     const { raft, calls, electionTimeoutMs, stableMs, report } = this.parts;
-    const { term, configuration } = raft.briefStatus();
+    const { term } = raft.briefStatus();
     report("info", "leader priority: suspended after a manual transfer", {
       seconds: (holdFactor * stableMs) / 1_000,
     });
-    const tell = async (id: MemberId): Promise<void> => {
-      const call = () => calls.call(id, holdMethod, { term }, electionTimeoutMs);
-      for (let attempt = 0; attempt < holdAttempts; attempt++)
-        if ((await failureOf(call)) === undefined) return;
-    };
-    for (const id of configuration.voters) void tell(id);
+    const call = () => calls.call(leader, holdMethod, { term }, electionTimeoutMs);
+    for (let attempt = 0; attempt < holdAttempts; attempt++)
+      if ((await failureOf(call)) === undefined) return;
   }
 }
 

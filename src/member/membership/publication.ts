@@ -2,7 +2,6 @@
 import { refuse } from "../../base/errors";
 import type { LogIndex } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
-import { etcdClusterVersion } from "../../base/version";
 import { foundingTerm } from "./bootstrap";
 import type { MemberOptions } from "../options";
 import type { FromMember } from "../parts";
@@ -25,8 +24,7 @@ const retryMs = 500;
 const replayPollMs = 20;
 
 /**
- * Sets the cluster version if there is none, and publishes this member's name and client URLs. Retries until that
- * succeeds, and rejects only if the member stops.
+ * Publishes this member's name and client URLs. Retries until that succeeds, and rejects only if the member stops.
  *
  * The member publishes only after it has received entries from a leader. Its peers rely on this order: if the member
  * later connects without any such entries, it must have lost its data directory (`member/connect.ts`).
@@ -38,12 +36,6 @@ export async function publishOnStart(
 ): Promise<void> {
   for (;;) {
     try {
-      if (member.state.cluster.version === undefined) {
-        await member.write({
-          case: "clusterVersion",
-          value: { $typeName: "keelson.ClusterVersion", version: etcdClusterVersion, featureLevel: 0 },
-        });
-      }
       if (member.state.appliedTerm <= foundingTerm) await member.linearizable();
       await publish(member, clientUrls);
       return;

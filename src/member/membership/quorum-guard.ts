@@ -16,7 +16,7 @@ import { HexId } from "../requests/peer-json";
 import { json, peerMethod } from "../requests/peer-method";
 import { diskIdleMethod } from "./replication-check";
 
-/** These fields are also part of the status that every release reports. */
+/** These fields are also part of a member's status. */
 const EvidenceShape = Type.Object({
   leader: Type.Optional(Type.String()),
   term: Type.Number(),
@@ -27,7 +27,6 @@ const EvidenceShape = Type.Object({
   isFenced: Type.Optional(Type.Boolean()),
   isDamaged: Type.Optional(Type.Boolean()),
   hasLostData: Type.Optional(Type.Boolean()),
-  /** Release 0.6.0 reports this only in its status. */
   isDiskFull: Type.Optional(Type.Boolean()),
   stall: Type.Optional(Type.Object({ cause: Type.String() })),
 });
@@ -35,8 +34,6 @@ export type Evidence = Readonly<Static<typeof EvidenceShape>>;
 
 /** The request lists the members that it should try to reach. */
 export const evidenceMethod = peerMethod("voter-evidence", json(Type.Array(HexId)), json(EvidenceShape));
-/** Release 0.5.0 knows only the second of these, and earlier ones only the third. */
-const methodNames = [evidenceMethod.name, "rechecked-status", "console-status"];
 
 export interface Witness<Report extends Evidence = Evidence> {
   /** As 16 hexadecimal digits. */
@@ -213,17 +210,9 @@ export class QuorumGuard {
     return { mark, isCommitted, members: witnesses, voters };
   }
 
-  async #evidenceOf(id: MemberId, others: string[]): Promise<Evidence | undefined> {
+  #evidenceOf(id: MemberId, others: string[]): Promise<Evidence | undefined> {
     const { calls, electionTimeoutMs } = this.parts;
-    for (const name of methodNames) {
-      try {
-        return await calls.call(id, { ...evidenceMethod, name }, others, electionTimeoutMs + 500);
-      } catch (error) {
-        if (error instanceof StoreError) break;
-        if (!(error instanceof PeerCallError)) throw error;
-      }
-    }
-    return undefined;
+    return unlessExpected(calls.call(id, evidenceMethod, others, electionTimeoutMs + 500));
   }
 
   async #ownEvidence(others: readonly string[]): Promise<Evidence> {
@@ -255,16 +244,10 @@ export class QuorumGuard {
     const sentAtMs = clock.monotonicMs();
     const trips: Record<string, number> = {};
     const ping = async (id: string): Promise<void> => {
-      // An earlier release answers that it does not know the call, which is as good.
-      const isAnswered = await calls
-        .call(BigInt(`0x${id}`), diskIdleMethod, undefined, electionTimeoutMs / 2)
-        .then(
-          () => true,
-          (error: unknown) => error instanceof PeerCallError,
-        );
-      if (isAnswered) trips[id] = clock.monotonicMs() - sentAtMs;
+      await calls.call(BigInt(`0x${id}`), diskIdleMethod, undefined, electionTimeoutMs / 2);
+      trips[id] = clock.monotonicMs() - sentAtMs;
     };
-    await Promise.all(others.map(ping));
+    await Promise.allSettled(others.map(ping));
     return trips;
   }
 }

@@ -1,6 +1,5 @@
 /** Proposes a change of a named record. */
 import { refuse } from "../../base/errors";
-import { recordsLevel } from "../../base/feature-level";
 import type { Command } from "../../proto/gen/keelson/command_pb";
 import type { RecordKind } from "../../state/database/kinds";
 import { isTooLarge, type RecordReader } from "../../state/database/named-records";
@@ -9,7 +8,6 @@ import type { Author } from "./envelopes";
 
 export interface RecordWriter {
   readonly state: { readonly namedRecords: RecordReader };
-  reachesLevel(level: number): Promise<boolean>;
   write<Kind extends ApplyResult["kind"]>(
     operation: Command["operation"],
     kind: Kind,
@@ -36,6 +34,5 @@ export async function changeRecord<Value>(
     byMember: caller.kind === "member",
   });
   if (value !== undefined && isTooLarge(change)) throw refuse("recordTooLarge");
-  if (!(await member.reachesLevel(recordsLevel))) throw refuse("olderMembers");
   return (await member.write({ case: "record", value: change }, "record", { caller })).version;
 }

@@ -1,6 +1,5 @@
 /** Wraps each operation in a `Command` for the Raft log. The command records who proposed it and when. */
 import { emptyBytes } from "../../base/bytes";
-import { quotasLevel, singleSignOnLevel, strictAuthLevel } from "../../base/feature-level";
 import type { Idempotency } from "../../base/domain/idempotency";
 import type { MemberId } from "../../base/ids";
 import type { Identity } from "../../state/auth/auth-table";
@@ -44,8 +43,6 @@ export class Envelopes {
     const mayDelete = operation.case === "deleteRange" || operation.case === "txn";
     const version = Math.max(this.level(), raisedTo);
     const caller = author?.caller;
-    // Below feature level 5, a name without a login would be trusted if authentication were enabled in the meantime.
-    const isNamed = caller !== undefined && (version >= strictAuthLevel || caller.kind !== "certificate");
     const command: Command = {
       $typeName: "keelson.Command",
       version,
@@ -55,7 +52,7 @@ export class Envelopes {
         incarnation: this.incarnation,
         sequence: ++this.#sequence,
       },
-      user: isNamed ? caller.user : "",
+      user: caller?.user ?? "",
       authRevision: caller?.authRevision ?? 0n,
       idempotencyKey: author?.idempotency?.key ?? emptyBytes,
       requestHash: author?.idempotency?.requestHash ?? emptyBytes,
@@ -63,12 +60,12 @@ export class Envelopes {
       clientIpv4,
       clientAddress: clientIpv4 === 0 ? hostOf(remote) : "",
       byAdminToken: caller?.kind === "admin",
-      byMember: version >= strictAuthLevel && (caller === undefined || caller.kind === "member"),
+      byMember: caller === undefined || caller.kind === "member",
       confirm: mayDelete ? (author?.confirm ?? "") : "",
       operation,
     };
-    if (author?.isRestore === true && version >= quotasLevel) command.isRestore = true;
-    if (caller?.subject !== undefined && version >= singleSignOnLevel) command.subject = caller.subject;
+    if (author?.isRestore === true) command.isRestore = true;
+    if (caller?.subject !== undefined) command.subject = caller.subject;
     return command;
   }
 }

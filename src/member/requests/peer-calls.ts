@@ -16,10 +16,7 @@ const pendingMax = 4_096;
 /** The most incoming calls that this member handles concurrently. Further ones are refused. */
 const servingMax = 4_096;
 
-/**
- * Starts an error text that continues with the JSON of a `QuotaBreach`. Quotas require feature level 5, so every member
- * that can receive this text can parse it.
- */
+/** Starts an error text that continues with the JSON of a `QuotaBreach`. */
 const breachPrefix = "quotaExceeded ";
 
 type CallRequest = Extract<MemberMessage, { kind: "call" }>;

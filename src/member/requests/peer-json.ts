@@ -1,7 +1,7 @@
 /**
  * Encodes and decodes JSON for calls between members, which may run different releases. A schema describes
- * the expected fields. Fields that were added after the first release are optional or have a default, because
- * older members do not send them. Unknown fields come from newer members and are ignored.
+ * the expected fields. A field that the previous release does not send must be optional or have a
+ * default. Unknown fields come from newer members and are ignored.
  */
 import { type Static, type TSchema, Type } from "@sinclair/typebox";
 import { Value } from "@sinclair/typebox/value";

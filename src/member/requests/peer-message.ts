@@ -45,7 +45,7 @@ export type MemberMessage = Envelope &
         readonly context: number;
         /**
          * The sender's term. If it equals the leader's term, the request counts as a heartbeat response, which can save
-         * a round of heartbeats (R13). Absent until all members support this field.
+         * a round of heartbeats (R13). Release 0.8.0 omits it until it has applied a raise of the feature level.
          */
         readonly term?: Term;
       }
@@ -90,5 +90,5 @@ export interface SentHistory {
   readonly agreedIndex: LogIndex;
 }
 
-/** All messages between members. `history` is set when a message is sent, from `digestLevel` on. */
+/** All messages between members. `history` is set when a message is sent, if the sender has a digest. */
 export type PeerMessage = (Message | MemberMessage) & { history?: SentHistory };

@@ -1,6 +1,5 @@
 /** Routes each message from a peer to its handler: Raft, forwarded proposals, read indexes or peer calls. */
 import type { ConfirmedRead, Message } from "../../consensus/types";
-import { readsWithTermLevel } from "../../base/feature-level";
 import { type MemberId, noMember } from "../../base/ids";
 import type { Uses } from "../parts";
 import { ReceivedProposals } from "./received-proposals";
@@ -19,7 +18,6 @@ interface PeerRouterParts extends Uses<"self" | "incarnation" | "clock" | "peers
   readonly mayAnswer: () => boolean;
   readonly proposals: Proposals;
   readonly reads: Reads;
-  readonly featureLevel: () => number;
   readonly leader: () => MemberId;
   readonly members: () => readonly { readonly ID: MemberId; readonly name: string }[];
   /** Whether this member, as the leader, accepts no more forwarded proposals for now. */
@@ -94,10 +92,9 @@ export class PeerRouter {
       history.send([{ kind: "propose", from, to, term, incarnation, batch, payloads }]),
     );
     if (!reads.waiting) return;
-    reads.requestIndex(raft, clock.monotonicMs(), (to, context, term) => {
-      const request = { kind: "read-index", from, to, incarnation, context } as const;
-      history.send([this.parts.featureLevel() >= readsWithTermLevel ? { ...request, term } : request]);
-    });
+    reads.requestIndex(raft, clock.monotonicMs(), (to, context, term) =>
+      history.send([{ kind: "read-index", from, to, incarnation, context, term }]),
+    );
   }
 
   /** Tells Raft when the leader's process has ended (R17). */

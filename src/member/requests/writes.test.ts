@@ -1,10 +1,8 @@
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
-import { refuse } from "../../base/errors";
-import { firstLevel, newestLevel } from "../../base/feature-level";
+import { newestLevel } from "../../base/feature-level";
 import { PutRequestSchema } from "../../proto/gen/etcd/rpc_pb";
-import type { MemberOptions } from "../options";
 import { type Author, Envelopes } from "./envelopes";
 
 const put = { case: "put", value: create(PutRequestSchema, { key: Buffer.from("key") }) } as const;
@@ -21,12 +19,11 @@ test("the log records which user made a write", () => {
 });
 
 /** Creates a cluster of three in which one follower cannot apply entries, because its disks are full. */
-function withStuckMember(options: Partial<MemberOptions> = {}) {
-  const cluster = new Cluster(3, 1, { logSegmentBytes: 16 * 1024, ...options }).start();
+function withStuckMember() {
+  const cluster = new Cluster(3, 1, { logSegmentBytes: 16 * 1024 }).start();
   const { clock } = cluster;
   const leader = cluster.leader();
-  const level = options.newestLevel ?? newestLevel;
-  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === level));
+  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
   const first = clock.settle(leader.propose(put, idempotency("first")));
   const [full] = cluster.followers();
   const { world } = cluster.node(full!.id);
@@ -48,9 +45,4 @@ test("a write that the leader makes for a member with a wrong clock does not aff
   // the write would be made again.
   expect(clock.settle(leader.propose(put, idempotency("first"))).revision).toBe(first.revision);
   expect(Math.abs(leader.state.timeMs - clock.wallMs())).toBeLessThan(10_000);
-});
-
-test("a write fails definitely, without being sent, if the leader may run the first release", () => {
-  const { full } = withStuckMember({ newestLevel: firstLevel });
-  expect(() => full.propose(put)).toThrow(refuse("noSpace"));
 });

@@ -4,7 +4,6 @@
  */
 import { assert } from "../../base/assert";
 import { refuse, refuseApplied } from "../../base/errors";
-import { leaseConditionsLevel, writesForOthersLevel } from "../../base/feature-level";
 import type { MemberId, Term } from "../../base/ids";
 import { committedUnappliedMax } from "../../base/limits";
 import { type ApplyBacklogTime, waitIn } from "../../base/trace";
@@ -24,7 +23,7 @@ import type { SpaceGuard } from "../space/space-guard";
 
 /** What `Writes` needs from the member. */
 interface WritesHost extends Uses<"requestTimeoutMs" | "view"> {
-  readonly state: Pick<StateMachine, "featureLevel" | "revision">;
+  readonly state: Pick<StateMachine, "revision">;
   readonly space: Pick<SpaceGuard, "admit">;
   /** True if a full disk keeps the member from applying entries. */
   readonly isStuck: boolean;
@@ -65,14 +64,10 @@ export class Writes {
     const { member, envelopes, logClock } = this.parts;
     this.#refuseBacklog();
     const viaLeader =
-      member.isStuck &&
-      !member.view.isLeader &&
-      member.view.leader !== 0n &&
-      member.state.featureLevel >= writesForOthersLevel &&
-      hasPortableResult(operation);
+      member.isStuck && !member.view.isLeader && member.view.leader !== 0n && hasPortableResult(operation);
     if (!viaLeader) member.space.admit(operation);
     const command = envelopes.wrap(operation, logClock.nowMs(), author);
-    if (author === undefined && command.version >= leaseConditionsLevel && shortensLease(operation))
+    if (author === undefined && shortensLease(operation))
       command.measuredAtRevision = BigInt(member.state.revision);
     return viaLeader
       ? waitIn("consensus", author, this.#writeViaLeader(member.view.leader, command))

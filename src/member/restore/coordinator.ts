@@ -2,11 +2,7 @@
 import { isMajority } from "../../base/domain/majority";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
 import { bytesOf, written } from "../../base/text/format";
-import {
-  encryptionAtRestLevel,
-  restoreKeepsAuthLevel,
-  restoreKeepsLocksLevel,
-} from "../../base/feature-level";
+import { restoreKeepsLocksLevel } from "../../base/feature-level";
 import { hex16, type MemberId, type Revision } from "../../base/ids";
 import { type Restore, storedRestore, storedRestores } from "../../state/restore/restores";
 import { deleteRestore, type RestoreCaller, type RestoreHost, saveRestore } from "./host";
@@ -69,15 +65,6 @@ export class RestoreCoordinator {
         `the snapshot requires ${written(bytesOf(request.bytes))}, but --quota-backend-bytes is ${written(bytesOf(quotaBytes))}`,
       );
     }
-    if (request.dataKeys !== undefined && member.state.featureLevel < encryptionAtRestLevel)
-      throw unchanged(
-        "this member uses encryption at rest, and members that run older releases cannot read its files: " +
-          "upgrade them first",
-      );
-    if (request.keepsAuth && member.state.featureLevel < restoreKeepsAuthLevel)
-      throw unchanged(
-        "members that run older releases would disable authentication: upgrade them first, or restore without users",
-      );
     const id = hex16(member.randomId());
     const keepsLocks = request.reset === undefined && member.state.featureLevel >= restoreKeepsLocksLevel;
     const restore: Restore = {

@@ -60,7 +60,7 @@ function cutAfter(operations: number, seed: number): boolean {
 
 test("[P1] after a power failure at any point of an install, the member has the old or the new state", () => {
   const stride = byLevel({ quick: 12, ci: 1 });
-  for (let seed = 1; seed <= byLevel({ quick: 1, ci: 5 }); seed++) {
+  for (let seed = 1; seed <= byLevel({ quick: 1, ci: 2, full: 5 }); seed++) {
     let operations = 1;
     while (cutAfter(operations, seed * 1_000 + operations)) operations += stride;
     // There must be at least this many disk operations: receiving, renaming, writing the

@@ -1,11 +1,9 @@
-/** Tests downloads of snapshots that are interrupted, cross a slow link, or come from an earlier release. */
+/** Tests downloads of snapshots that are interrupted or cross a slow link. */
 import { expect, test } from "bun:test";
-import { Type } from "@sinclair/typebox";
 import { installed, lagging, lines, outrun, put, sameState } from "../../../test/sim/lagging";
-import { snapshotPieceBytes, snapshotResumeMs } from "../../base/limits";
+import { snapshotResumeMs } from "../../base/limits";
 import { SeededRng } from "../../base/rng";
 import type { Member } from "../member";
-import { decodeJson, encodeJson } from "../requests/peer-json";
 import { incomingFolderName } from "./incoming-file";
 
 const resumed = "resuming a snapshot download";
@@ -202,18 +200,4 @@ test("chunks are compressed on a slow link, and none times out", () => {
 
 test("responses that are shorter than requested are completed", () => {
   transfer((_, bytesMax, read) => read(Math.min(bytesMax, 30_000)));
-});
-
-test("a 0.2.0 sender uses a shorter manifest, smaller chunks and no compression", () => {
-  const share = transfer(async (name, bytesMax, read) => {
-    if (name.endsWith(".zst")) return new Uint8Array(0);
-    const piece = await read(Math.min(bytesMax, snapshotPieceBytes));
-    if (!name.endsWith(".json")) return piece;
-    return encodeJson({
-      ...decodeJson(Type.Object({}), piece),
-      pieceBytesMax: undefined,
-      compresses: undefined,
-    });
-  });
-  expect(share).toBeCloseTo(1);
 });

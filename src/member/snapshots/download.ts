@@ -94,12 +94,10 @@ async function fetchWhole(
   offset: number,
   bytes: number,
 ): Promise<Uint8Array> {
-  if (manifest.compresses) {
-    const received = await fetchPiece(compressedName(manifest.digest), offset, bytes);
-    const piece = received.length === bytes ? received : decompress(received, bytes);
-    // A short response that does not decompress may be partial uncompressed data. Discard it and fetch again below.
-    if (piece !== undefined) return piece;
-  }
+  const first = await fetchPiece(compressedName(manifest.digest), offset, bytes);
+  const piece = first.length === bytes ? first : decompress(first, bytes);
+  // A short response that does not decompress may be partial uncompressed data. Discard it and fetch again below.
+  if (piece !== undefined) return piece;
   const responses: Uint8Array[] = [];
   for (let doneBytes = 0; doneBytes < bytes;) {
     const received = await fetchPiece(dataName(manifest.digest), offset + doneBytes, bytes - doneBytes);

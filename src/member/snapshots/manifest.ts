@@ -22,8 +22,7 @@ const ManifestShape = Type.Object({
   revision: Type.Integer(),
   bytes: Type.Integer({ minimum: 1 }),
   sha256: Type.String({ pattern: "^[0-9a-f]{64}$" }),
-  pieceBytesMax: Type.Integer({ minimum: snapshotPieceBytes, default: snapshotPieceBytes }),
-  compresses: Type.Boolean({ default: false }),
+  pieceBytesMax: Type.Integer({ minimum: snapshotPieceBytes }),
 });
 
 /** What a follower is told about a snapshot before it downloads it. */
@@ -36,8 +35,6 @@ export interface SnapshotManifest {
   readonly digest: Uint8Array;
   /** The largest piece that the sender returns. */
   readonly pieceBytesMax: number;
-  /** Whether the sender serves compressed pieces under {@link compressedName}. */
-  readonly compresses: boolean;
 }
 
 /** The name of the manifest for the snapshot at this position. */
@@ -70,6 +67,7 @@ export function encodeManifest(
     bytes,
     sha256: Buffer.from(digest).toString("hex"),
     pieceBytesMax: snapshotPieceBytesMax,
+    // Without this field, release 0.8.0 requests no compressed pieces.
     compresses: true,
   });
 }
@@ -83,14 +81,11 @@ export function decodeManifest(encoded: Uint8Array, position: SnapshotPosition):
       `the snapshot manifest has version ${version}, but this release supports version ${manifestVersion}`,
     );
   }
-  const { index, term, revision, bytes, sha256, pieceBytesMax, compresses } = decodeJson(
-    ManifestShape,
-    encoded,
-  );
+  const { index, term, revision, bytes, sha256, pieceBytesMax } = decodeJson(ManifestShape, encoded);
   if (index !== position.index || term !== position.term) {
     throw new Error(`the manifest of the snapshot at entry ${position.index} specifies entry ${index}`);
   }
-  return { index, term, revision, bytes, digest: Buffer.from(sha256, "hex"), pieceBytesMax, compresses };
+  return { index, term, revision, bytes, digest: Buffer.from(sha256, "hex"), pieceBytesMax };
 }
 
 /** Returns the Raft configuration that these members form. */

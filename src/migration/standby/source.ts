@@ -139,7 +139,7 @@ export class StandbySource extends ClusterReader {
     return (this.#isKeelson ??= (await this.#queryKeelson().catch(unlessTransient)) !== undefined);
   }
 
-  /** The revocations of certificates. etcd has none, and Keelson before 0.8.0 has them only in snapshots. */
+  /** The revocations of certificates. etcd has none. */
   async generations(): Promise<MoveInResponse["generations"]> {
     return (await this.isKeelson()) ? (await this.#queryKeelson()).generations : [];
   }

@@ -73,7 +73,7 @@ export function describeEtcdDatabase(
 }
 
 /**
- * Whether an import compresses rows. Older releases cannot read compressed rows. A restore uses "by-level", which
+ * Whether an import compresses rows. A restore uses "by-level", which
  * compresses if the cluster that saved the file had a feature level with compression. The result then fits that
  * cluster's quota and disks.
  */

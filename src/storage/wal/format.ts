@@ -11,7 +11,7 @@ import { acceptsPlain, type Block, blockPayloadBytes, decodeBlock, encodeBlock }
 import type { LogBatch, LogIdentity, LogKeys } from "./types";
 
 /**
- * The newest format version. Only frames that contain a block use it, so that older releases can read all other frames.
+ * The newest format version. Only frames that contain a block use it.
  */
 export const formatVersion = 2;
 const versionWithoutBlocks = 1;

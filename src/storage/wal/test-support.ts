@@ -6,7 +6,7 @@ import type { LogEncoding, LogKeys } from "./types";
 /** Compresses runs from 32 bytes on. `pause` resolves when a compression may end. */
 export function compressing(pause: () => Promise<void> = async () => {}): LogEncoding {
   const compress = (bytes: Uint8Array) => pause().then(() => Bun.zstdCompressSync(bytes, { level: 1 }));
-  return { compressor: new EntryCompressor(compress, () => true, 32) };
+  return { compressor: new EntryCompressor(compress, true, 32) };
 }
 
 /** A key ring that can read what any other of them has written. */

@@ -232,25 +232,20 @@ describe("the secret file", () => {
   });
 
   test.each([
-    ["a byte-order mark", Buffer.from(`\ufeff${right}`)],
     ["a leading #", Buffer.from(`#${right}`)],
     ["letters outside ASCII", Buffer.from(`${right} voilà`)],
     ["raw bytes", Buffer.from(Array.from({ length: 32 }, (_, at) => (at * 37) % 256))],
-  ])("a secret with %s is the same as in release 0.3.0", (_, content) => {
+  ])("a secret with %s is taken byte for byte", (_, content) => {
     const warnings: string[] = [];
     const secrets = read(content, (warning) => warnings.push(warning));
-    const released = [new Secret(content.toString("latin1").trim())];
-    expect([accepts(secrets, released), accepts(released, secrets), warnings]).toEqual([true, true, []]);
+    const exact = [new Secret(content.toString("latin1").trim())];
+    expect([accepts(secrets, exact), accepts(exact, secrets), warnings]).toEqual([true, true, []]);
   });
 
-  test("a warning says what to do before a rolling upgrade if release 0.3.0 uses another secret", () => {
-    const warnings: string[] = [];
-    const files = [`${header}\n${right}`, `${right}\n${header}`, Buffer.from(right, "utf16le")];
-    for (const content of files) read(content, (warning) => warnings.push(warning));
-    expect(warnings).toEqual([
-      expect.stringContaining("move the comments below it"),
-      expect.stringContaining("restart all members at the same time"),
-    ]);
+  test("works with release 0.8.0, which proves a secret with its byte-order mark", () => {
+    const content = Buffer.from(`\ufeff${right}`);
+    const released = [new Secret(content.toString("latin1")), new Secret(right)];
+    expect([accepts(read(content), released), accepts(released, read(content))]).toEqual([true, true]);
   });
 
   test.each([

@@ -17,7 +17,7 @@ const fileBytesMax = 16 * 1024;
 const mark = "\xef\xbb\xbf";
 const advice = "create one with: openssl rand -hex 32";
 
-type Warn = (warning: string, isAboutUpgrade: boolean) => void;
+type Warn = (warning: string) => void;
 
 /** A proof is valid for one side only, so it cannot be sent back to its author. */
 export type Side = "dialer" | "listener";
@@ -51,8 +51,7 @@ export interface SecretFile {
 
 /**
  * Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content.
- * `warn` is called for a paste mistake, and if release 0.3.0 uses another secret from the same file.
- * The file is read once, because it may be a pipe.
+ * `warn` is called for a paste mistake. The file is read once, because it may be a pipe.
  */
 export function readSecretFile(path: string, isSecure: boolean, warn?: Warn): SecretFile {
   const content = naming(path, () => readSmallFile(path, fileBytesMax));
@@ -77,7 +76,6 @@ function proofsIn(path: string, content: Buffer, warn?: Warn): readonly Secret[]
     if (secrets.length > secretsMax || secrets.some(isWeak)) throw new Error(`the secret ${mistake}`);
     warn?.(
       `--cluster-secret-file ${path}: the secret is used exactly as written, but it ${mistake}, unless the other members have the same file`,
-      false,
     );
   }
   if (secrets.length > secretsMax)
@@ -86,17 +84,8 @@ function proofsIn(path: string, content: Buffer, warn?: Warn): readonly Secret[]
     throw new Error(
       `the secret is too weak: each line requires at least ${charactersMin} random characters; ${advice}`,
     );
-  // Release 0.3.0 takes every line as a secret, byte for byte. Its form with a byte-order mark is as secret as the
-  // plain one, so it stays valid. A comment is not secret, so it is never accepted.
-  const oldSecrets = content
-    .toString("latin1")
-    .split("\n")
-    .flatMap((line) => line.trim() || []);
-  const keys = secrets.flatMap((secret) => [secret, mark + secret]);
-  const own = keys.slice(0, 2).find((key) => key === oldSecrets[0]);
-  if (own === undefined && oldSecrets.length <= secretsMax && !oldSecrets.some(isWeak))
-    warn?.(`--cluster-secret-file ${path}: ${upgradeWarning(oldSecrets.includes(secrets[0]!))}`, true);
-  return [...new Set([own ?? keys[0]!, ...keys])].map((key) => new Secret(key));
+  // If its file starts with a byte-order mark, release 0.8.0 includes the mark in the secret that it proves.
+  return secrets.flatMap((secret) => [new Secret(secret), new Secret(mark + secret)]);
 }
 
 function mistakeIn(secrets: readonly string[]): string | undefined {
@@ -104,14 +93,6 @@ function mistakeIn(secrets: readonly string[]): string | undefined {
   // Treat two valid lines as the old and new secret, not as one secret that was wrapped.
   const whole = secrets.length > secretsMax || secrets.some(isWeak) ? [lines.join("\n")] : [];
   return [...whole, ...lines].map(pasteMistakeOf).find(Boolean);
-}
-
-function upgradeWarning(isComment: boolean): string {
-  return isComment
-    ? "release 0.3.0 uses the leading comment as the secret; before a rolling upgrade from it, check that " +
-        "all members have the same secret, move the comments below it, and restart each member"
-    : "release 0.3.0 reads another secret from this file's encoding; to upgrade from it, restart all " +
-        "members at the same time";
 }
 
 /** A secret that is not ASCII text, such as raw random bytes, is taken byte for byte. */

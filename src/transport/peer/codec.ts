@@ -142,14 +142,6 @@ export function messageLength(bytes: Buffer, at: number, bytesMax: number): numb
   return length;
 }
 
-/**
- * Removes the receipt, which releases up to 0.7.0 cannot decode. `isOutdated` can stay, because it is only set in answers
- * to peers that have sent a receipt.
- */
-export function withoutReceipt(message: PeerMessage): PeerMessage {
-  return "receipt" in message ? { ...message, receipt: undefined } : message;
-}
-
 function writePrefix(writer: ByteWriter, message: PeerMessage): void {
   if ("receipt" in message && message.receipt !== undefined) {
     writer.byte(kindNumbers.get("with-receipt")!);

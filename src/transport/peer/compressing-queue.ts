@@ -4,7 +4,7 @@ import type { Append } from "./codec";
 import type { Lane } from "./lane";
 import { compressedAppendBytesMax, compressingAppendsMax } from "./limits";
 
-type Outlet = Pick<Lane, "send" | "acceptsCompressed">;
+type Outlet = Pick<Lane, "send" | "open">;
 
 export class CompressingQueue {
   readonly #waiting: { readonly append: Append; readonly runs: readonly Run[] | undefined }[] = [];
@@ -16,8 +16,7 @@ export class CompressingQueue {
 
   /** Returns false if the message was dropped. */
   send(append: Append): boolean {
-    const mayCompress =
-      this.lane.acceptsCompressed && payloadBytes(append.entries) <= compressedAppendBytesMax;
+    const mayCompress = this.lane.open && payloadBytes(append.entries) <= compressedAppendBytesMax;
     const runs = mayCompress ? this.compressor?.runsOf(append.entries) : undefined;
     if (runs === undefined && this.#waiting.length === 0) return this.lane.send(append);
     if (this.#waiting.push({ append, runs }) === 1) this.#passOn();
@@ -36,7 +35,6 @@ export class CompressingQueue {
   /** Sends the oldest waiting append. Runs whose compression has not finished are sent uncompressed. */
   #passOnFirst(): void {
     const { append, runs } = this.#waiting.shift()!;
-    // Check again, because the peer may have reconnected with an older release while the append waited.
-    this.lane.send(append, this.lane.acceptsCompressed ? runs : undefined);
+    this.lane.send(append, runs);
   }
 }

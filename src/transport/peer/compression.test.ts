@@ -30,15 +30,14 @@ async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await Bun.sleep(2);
 }
 
-/** Sends mixed appends to a member that knows feature levels up to `newest`. */
-async function replicate(newest: number) {
+/** Sends mixed appends to a follower. */
+async function replicate() {
   const calls = [0, 0];
   const [leader, follower] = [await TestMember.open(1n), await TestMember.open(2n)];
   members.push(leader, follower);
   for (const [i, member] of [leader, follower].entries()) {
     const compress: Compress = (bytes) => (calls[i]!++, compressInThreadPool(bytes));
-    member.compressor = new EntryCompressor(compress, () => true);
-    member.levels = { oldest: 4, newest: i === 0 ? 5 : newest };
+    member.compressor = new EntryCompressor(compress, true);
   }
   leader.start(follower);
   follower.start(leader);
@@ -59,29 +58,19 @@ async function replicate(newest: number) {
 }
 
 test("appends arrive in order, and the follower's log need not compress them again", async () => {
-  const { calls, follower } = await replicate(5);
+  const { calls, follower } = await replicate();
   const runs = follower.compressor!.runsOf((follower.received[1] as Append).entries)!;
   expect(runs.map(({ compressed }) => compressed !== undefined)).toEqual([true, true, false]);
   expect(calls).toEqual([3, 0]);
 });
 
-test("a member of an older release gets nothing compressed", async () => {
-  expect((await replicate(4)).calls).toEqual([0, 0]);
-});
-
 test("while compression hangs, the number of queued appends is limited", () => {
   const sent: unknown[] = [];
   const lane = {
-    acceptsCompressed: true,
+    open: true,
     send: (message: unknown) => sent.push(message) > 0,
   };
-  const queue = new CompressingQueue(
-    lane,
-    new EntryCompressor(
-      () => new Promise(() => {}),
-      () => true,
-    ),
-  );
+  const queue = new CompressingQueue(lane, new EntryCompressor(() => new Promise(() => {}), true));
   const first = appendOf(0, [filled(40_000)]);
   queue.send(first);
   for (let i = 0; i < compressingAppendsMax; i++) queue.send(appendOf(1, []));

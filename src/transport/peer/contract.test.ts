@@ -261,7 +261,7 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
       const one = await open(1n);
       const two = await open(2n, { clusterId: 5n });
       const three = await open(3n);
-      three.levels = { oldest: 3, newest: 4 };
+      three.levels = { oldest: 10, newest: 11 };
       one.start(two, three);
       two.start(one);
       three.start(one);
@@ -272,11 +272,11 @@ function registerPeersContract(name: string, makeGround: () => Ground): void {
 
     test("a member's reachability and supported features are reported", async () => {
       const [one, two] = [await open(1n), await open(2n)];
-      two.levels = { oldest: 1, newest: 7 };
+      two.levels = { oldest: 1, newest: 10 };
       one.start(two);
       two.start(one);
       await meet(one, two);
-      expect(one.transport.newestLevel(2n)).toBe(7);
+      expect(one.transport.newestLevel(2n)).toBe(10);
       expect(one.transport.isAbsent?.(2n)).not.toBeTrue();
       await two.transport.close();
       const isMissed = () => one.transport.activeSinceMs(2n) === undefined;

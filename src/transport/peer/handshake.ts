@@ -32,7 +32,7 @@ export interface Hello {
   readonly peerUrls: readonly string[];
   /** Whether the member has no data yet. */
   readonly isFresh: boolean;
-  /** The last entry of the member's log. Absent up to release 0.6.0, and outside managed mode in 0.7.0. */
+  /** The last entry of the member's log. Undefined if it sent none. */
   readonly logEnd?: LogEnd;
 }
 

@@ -60,7 +60,7 @@ async function raw(member: TestMember): Promise<{ socket: Socket; text: () => st
 }
 
 const hello = {
-  "keelson-protocol": "1-1",
+  "keelson-protocol": "1-9",
   "keelson-version": "0.1.0",
   "keelson-cluster": hexId(clusterId),
   "keelson-from": "1",
@@ -228,7 +228,7 @@ describe("the peer port", () => {
   test("rejects a handshake with any invalid field, each with its reason", async () => {
     const member = await alone();
     const cases: readonly [Readonly<Record<string, string>>, number, string][] = [
-      [{ "keelson-protocol": "7-9" }, 412, "incompatible-protocol"],
+      [{ "keelson-protocol": "10-11" }, 412, "incompatible-protocol"],
       [{ "keelson-protocol": "9-7" }, 400, "malformed-hello"],
       [{ "keelson-protocol": "x" }, 400, "malformed-hello"],
       [{ "keelson-cluster": "1" }, 412, "wrong-cluster"],
@@ -268,7 +268,7 @@ describe("the peer port", () => {
 
   test("accepts a newer peer that also supports this protocol version", async () => {
     const member = await alone();
-    const answer = await ask(member, { ...urgent, "keelson-protocol": "1-9" });
+    const answer = await ask(member, { ...urgent, "keelson-protocol": "1-12" });
     expect(answer.status).toBe(200);
     answer.write(messages(1));
     await until("a message", () => member.rounds.length === 1);

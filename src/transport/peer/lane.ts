@@ -4,7 +4,7 @@
  */
 import type { Duplex } from "node:stream";
 import type { Run } from "../../base/compression/entry-compressor";
-import { compressedDataLevel, receiptsLevel } from "../../base/feature-level";
+import { floorOf } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { LogEnd } from "../../member/ports";
 import type { PeerMessage } from "../../member/requests/peer-message";
@@ -13,7 +13,7 @@ import { Http2ClientSession } from "../../client/http2/client-session";
 import { type ClientReceiver, type ClientStream, ResponseHeaders } from "../../client/http2/client-stream";
 import { NodeSocket } from "../http2/node-socket";
 import { ByteWriter } from "./bytes";
-import { encodeMessage, withoutReceipt } from "./codec";
+import { encodeMessage } from "./codec";
 import { isEncrypted } from "../is-encrypted";
 import { type PeerContext, Silence, warnSeldom, withoutNumbers } from "./context";
 import { dial, targetOf } from "./dial";
@@ -78,12 +78,10 @@ export class Lane implements ClientReceiver {
   #stream: ClientStream | undefined;
   #silence: Silence | undefined;
   #pingSentAtMs: number | undefined;
-  /** The id of the peer's process run, from the handshake response. Undefined if the peer's release sends no id. */
+  /** The id of the peer's process run, from the handshake response. */
   #incarnation: bigint | undefined;
   /** The end of this member's log, as it was sent in the last handshake. */
   #introducedLogEnd: LogEnd | undefined;
-  /** The newest feature level that both members know, from the handshake response. */
-  #level = 0;
   #status = 0;
   #answer = new ResponseHeaders();
   #answerBody = "";
@@ -112,18 +110,6 @@ export class Lane implements ClientReceiver {
 
   get open(): boolean {
     return this.#state === "open";
-  }
-
-  /** Whether the member at the other end of the open connection can read compressed appends. */
-  get acceptsCompressed(): boolean {
-    return this.open && this.#level >= compressedDataLevel;
-  }
-
-  /** Once the cluster is at level 9, all accepted peers support receipts, so they can be queued before the handshake ends. */
-  get #acceptsReceipts(): boolean {
-    return (
-      (this.open && this.#level >= receiptsLevel) || this.context.identity.levels().oldest >= receiptsLevel
-    );
   }
 
   /** The peer URL of the open connection. Undefined if the lane is down, or if the other member dialed. */
@@ -170,7 +156,7 @@ export class Lane implements ClientReceiver {
     }
     if (message.kind === "propose" && this.#state !== "open") return false;
     const start = this.#queue.end;
-    encodeMessage(this.#queue, this.#acceptsReceipts ? message : withoutReceipt(message), runs);
+    encodeMessage(this.#queue, message, runs);
     const bytesMax = this.#state === "open" ? queueBytesMax[this.name] : dialingQueueBytesMax;
     const tooLong = this.#queue.end - start > messageBytesMax;
     // An empty queue accepts even a message larger than `bytesMax`. Otherwise such a message could never be sent.
@@ -196,7 +182,7 @@ export class Lane implements ClientReceiver {
    * other member has restarted since the lane was opened.
    */
   greeted(incarnation: bigint): void {
-    if (this.#state !== "open" || (this.#incarnation ?? incarnation) === incarnation) this.kick();
+    if (this.#state !== "open" || this.#incarnation === incarnation) this.kick();
     else this.#session?.destroy("a newer process of the member has connected");
   }
 
@@ -320,8 +306,13 @@ export class Lane implements ClientReceiver {
     this.#status = status;
     this.#answer = headers;
     if (status !== 200 || this.#state !== "greeting") return;
-    if (!this.#answeredByPeer()) {
+    const incarnation = readId(headers.get("keelson-incarnation"));
+    if (incarnation === undefined || !this.#answeredByPeer()) {
       this.#session?.destroy("a different member responded at this peer URL");
+      return;
+    }
+    if (Number(headers.get("keelson-protocol")) < floorOf(this.context.identity.levels().newest)) {
+      this.#session?.destroy(refusals["incompatible-protocol"].text);
       return;
     }
     const { handler } = this.context;
@@ -329,8 +320,8 @@ export class Lane implements ClientReceiver {
       this.#session?.destroy(refusals["lost-data"].text);
       return;
     }
-    this.#incarnation = readId(headers.get("keelson-incarnation"));
-    if (this.#incarnation !== undefined && this.events.isSuperseded(this.#incarnation)) {
+    this.#incarnation = incarnation;
+    if (this.events.isSuperseded(incarnation)) {
       this.#session?.destroy("an older process of the member responded at this peer URL");
       return;
     }
@@ -338,7 +329,6 @@ export class Lane implements ClientReceiver {
     this.#cancel?.();
     this.#cancel = undefined;
     this.#state = "open";
-    this.#level = Number(headers.get("keelson-protocol"));
     this.#absences = 0;
     this.#openedAtMs = clock.monotonicMs();
     this.#silence = new Silence(this.#openedAtMs);

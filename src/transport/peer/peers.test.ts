@@ -529,22 +529,20 @@ describe("a handshake", () => {
     expect([...seen]).toEqual(["original false", "copy true"]);
   });
 
-  test.each([
-    [8, undefined],
-    [9, { index: 5, term: 1 }],
-  ])("with a member that knows level %d decides whether it gets receipts", async (newest, expected) => {
+  test("does not delay receipts, even in a cluster below the floor", async () => {
+    const receipt = { index: 5, term: 1 };
     const [one, two] = [await open(1n), await open(2n)];
     one.levels = { oldest: 8, newest: 9 };
-    two.levels = { oldest: 8, newest };
+    two.levels = { oldest: 8, newest: 9 };
     one.start(two);
     two.start(one);
     await connected(one, two);
     // The first heartbeat may be queued before the response to the handshake has arrived.
     for (const round of [1, 2]) {
-      one.transport.send([{ ...one.heartbeat(two, round), receipt: { index: 5, term: 1 } } as PeerMessage]);
+      one.transport.send([{ ...one.heartbeat(two, round), receipt } as PeerMessage]);
       await until("it arrives", () => two.rounds.includes(round));
     }
-    expect(two.received.map((message) => Object(message).receipt).at(-1)).toEqual(expected);
+    expect(two.received.map((message) => Object(message).receipt)).toEqual([receipt, receipt]);
   });
 
   test("that is rejected for a log that has grown since is repeated, and the member is not notified", async () => {
@@ -645,7 +643,7 @@ describe("a member whose address changed", () => {
     // Long enough for connections that are never answered.
     const two = await open(2n, { electionTimeoutMs: 20_000 });
     two.start({ id: 1n, peerUrls: [await unusedUrl()] });
-    const identity = { clusterId, memberId: 1n, incarnation: 1n, levels: () => ({ oldest: 1, newest: 1 }) };
+    const identity = { clusterId, memberId: 1n, incarnation: 1n, levels: () => two.levels };
     const head = helloHeaders(identity, 2n).map(([name, value]) => `${name}: ${value}\r\n`);
     const offer = async () => {
       const socket = connect(Number(new URL(two.url).port), "127.0.0.1");

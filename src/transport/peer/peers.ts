@@ -126,9 +126,7 @@ class HttpPeers implements PeerTransport, PortHost {
     const context: PeerContext = {
       options: this.options,
       seldom: this.#seldom,
-      // Releases up to 0.7.0 refuse a peer whose held level is below the cluster's. Such a peer could not learn the
-      // cluster's level from the log, so it adopts the level that its connected peers announce.
-      identity: { ...identity, levels: () => levelsAt(this.presence.reachedLevel(), identity.levels()) },
+      identity,
       handler,
       budget: new OutputBudget(answerBytesInFlightMax),
       ...timesOf(this.options),
@@ -184,6 +182,10 @@ class HttpPeers implements PeerTransport, PortHost {
     const levels = this.presence.levels(id);
     // A member that holds a level may have connected before it knew that the cluster is above it.
     return levels && levelsAt(this.#context!.identity.levels().oldest, levels).newest;
+  }
+
+  isIncompatible(id: MemberId): boolean {
+    return this.#port.isIncompatible(id);
   }
 
   isAbsent(id: MemberId): boolean {

@@ -3,19 +3,20 @@
  * from clients that use the wrong port.
  */
 import type { Duplex } from "node:stream";
-import { commonLevel } from "../../base/feature-level";
+import { commonLevel, type FeatureLevels } from "../../base/feature-level";
 import { hexId, type MemberId } from "../../base/ids";
 import type { PeerHandler } from "../../member/ports";
 import { OutputBudget } from "../../proto/http2/output";
 import { warnSeldom, withoutNumbers } from "./context";
 import { answerHeaders, type Hello, readHello, refusalBody, type RefusalReason, refusals } from "./handshake";
 import { IncomingConnection, type IncomingPort, type PortHost } from "./incoming";
-import { answerBytesInFlightMax, helloTimeoutMs } from "./limits";
+import { answerBytesInFlightMax, helloTimeoutMs, retryRefusedMs } from "./limits";
 import type { PageAnswer, PageRequest } from "./single-request";
 import { etcdLines } from "./etcd-log-lines";
 
 export class PeerPort implements IncomingPort {
   readonly #connections = new Set<IncomingConnection>();
+  readonly #incompatibleAtMs = new Map<MemberId, number>();
   readonly budget = new OutputBudget(answerBytesInFlightMax);
 
   constructor(
@@ -58,8 +59,8 @@ export class PeerPort implements IncomingPort {
     if (context === undefined) return "not-ready";
     const { identity, handler, options } = context;
     if (options.gate?.admits(socket) === false) return "secret-required";
-    if (commonLevel(hello.levels, identity.levels()) === undefined) return "incompatible-protocol";
     if (hello.clusterId !== identity.clusterId) return "wrong-cluster";
+    if (!this.#acceptsLevels(hello, identity.levels())) return "incompatible-protocol";
     if (hello.from === identity.memberId) return "myself";
     if (hello.to !== identity.memberId) return "wrong-member";
     if (handler.isRemoved(hello.from)) return "removed";
@@ -69,6 +70,18 @@ export class PeerPort implements IncomingPort {
       return "unknown-member";
     }
     return this.#judgeProcess(hello, handler);
+  }
+
+  #acceptsLevels({ from, levels }: Hello, own: FeatureLevels): boolean {
+    const isCompatible = commonLevel(levels, own) !== undefined;
+    if (isCompatible) this.#incompatibleAtMs.delete(from);
+    else if (this.host.isMember(from)) this.#incompatibleAtMs.set(from, this.nowMs());
+    return isCompatible;
+  }
+
+  /** Whether the member's latest handshake was refused for its feature levels, and it is still retrying. */
+  isIncompatible(id: MemberId): boolean {
+    return this.nowMs() - (this.#incompatibleAtMs.get(id) ?? -Infinity) < 2 * retryRefusedMs;
   }
 
   /** The reason for refusing one process of a known member. */

@@ -40,11 +40,6 @@ export class Presence {
     return known?.sinceMs === undefined ? undefined : known.levels;
   }
 
-  /** The highest feature level that the cluster has reached according to a connected member. 0 if there is none. */
-  reachedLevel(): number {
-    return Math.max(0, ...this.#members.keys().map((id) => this.levels(id)?.oldest ?? 0));
-  }
-
   /** Whether the member is connected with another incarnation than this one. */
   hasOtherProcess(id: MemberId, incarnation: bigint): boolean {
     const known = this.#members.get(id);

@@ -30,7 +30,7 @@ export function sealCause(
   return secret && seal(cipherOf(secret, question), cause);
 }
 
-/** Undefined if the member does not wait, is of release 0.5.0 or earlier, or has none of `secrets`. */
+/** Undefined if the member does not wait, or has none of `secrets`. */
 export async function askCause(
   client: RestClient,
   secrets: readonly Uint8Array[],

@@ -50,7 +50,7 @@ export abstract class StubMember implements PeerHandler {
   requiredIndex = 0;
   outdatedReports = 0;
   logEnd: LogEnd = { index: 5, term: 2 };
-  levels: FeatureLevels = { oldest: 1, newest: 1 };
+  levels: FeatureLevels = { oldest: 1, newest: 9 };
   compressor: EntryCompressor | undefined;
   isFresh = false;
   url = "";

@@ -1,6 +1,6 @@
 /** A machine in managed mode: a fixed name and peer URL, a volume that can be replaced, and the server's main loop. */
 import { dirname } from "node:path";
-import { newestLevel, receiptsLevel } from "../../../src/base/feature-level";
+import { floorLevel, newestLevel } from "../../../src/base/feature-level";
 import type { ClusterId, MemberId } from "../../../src/base/ids";
 import type { SeededRng } from "../../../src/base/rng";
 import { type Note, noteOf, storedMember, volumeFileName } from "../../../src/config/stored-member";
@@ -104,7 +104,7 @@ export class Machine {
     this.#rng = rng;
     this.isManaged = !around.options.converts || number >= around.options.size;
     this.flag = around.options.flag;
-    this.newestLevel = around.options.upgrades ? receiptsLevel - 1 : newestLevel;
+    this.newestLevel = around.options.upgrades ? floorLevel : newestLevel;
     this.host = this.#newHost();
   }
 

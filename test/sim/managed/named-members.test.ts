@@ -148,18 +148,6 @@ test("a single member cannot be removed, but can be replaced", () => {
   });
 });
 
-test("changes by name are refused while a member runs an older release", () => {
-  const older = (machines: Machine[]) => (machines[2]!.newestLevel = 6);
-  play(
-    {},
-    (story) => {
-      expect(request(story, { remove: "m1" })).toContain("a release that supports it");
-      expect(story.steps).toEqual([]);
-    },
-    older,
-  );
-});
-
 test("a cluster that has shrunk to one member explains how to recover from a lost log", () => {
   play({}, (story, simulation, machines) => {
     const [m0, m1, m2] = machines as Five;

@@ -1,7 +1,6 @@
 /** Old copies of a volume (R18), with all checks of the simulator. Each story must end with a complete cluster. */
 import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
-import { receiptsLevel } from "../../../src/base/feature-level";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import { receiptsIntervalMs, type Machine, type VolumeImage } from "./machine";
 import { never, play, type Story } from "./story";
@@ -163,11 +162,6 @@ test("an idle cluster records no receipts", () => {
   });
 });
 
-const levels = [receiptsLevel - 1, receiptsLevel];
-const atLevel = (level: number) => (machines: Machine[]) => {
-  for (const machine of machines) machine.newestLevel = level;
-};
-
 /** Registers another address for `moved`, and returns its volume from before that. */
 function move(story: Story, moved: Machine, role: string): VolumeImage {
   const { id } = moved.member!;
@@ -180,14 +174,13 @@ function move(story: Story, moved: Machine, role: string): VolumeImage {
   expect(story.leader === moved).toBe(role === "leader");
   // The simulator keeps each id on one machine, so only the registered address changes.
   story.call(story.leader, (member) => member.updateMember(id, ["http://elsewhere:2380"]));
-  // Below level 9, a killed member applies its log again only when a leader tells it to, so the record must reach the disk.
   story.simulation.pass(15_000);
   return leftBehind;
 }
 
-test.each(levels.flatMap((level) => ["leader", "follower"].map((role) => [level, role] as const)))(
-  "at level %d, the data that a moved %s left behind does not vote, even if no leader remembers the member",
-  (level, role) => {
+test.each(["leader", "follower"])(
+  "the data that a moved %s left behind does not vote, even if no leader remembers the member",
+  (role) => {
     const script = (story: Story): void => {
       const { simulation, leader: first } = story;
       const [moved, lagging] = story.followers as [Machine, Machine];
@@ -199,31 +192,27 @@ test.each(levels.flatMap((level) => ["leader", "follower"].map((role) => [level,
       story.harm(moved, () => moved.replaceVolume(leftBehind));
       simulation.pass(20_000);
       expect(simulation.leader()).toBeUndefined();
-      if (level < receiptsLevel) expect(moved.node!.waiting!.message).toContain("its disk was rolled back");
-      else expect(lagging.member!.raft.briefStatus().outdated).toEqual([leftBehind.last!.id]);
+      expect(lagging.member!.raft.briefStatus().outdated).toEqual([leftBehind.last!.id]);
       story.wipe(moved);
       story.settles(120_000);
     };
-    play({}, script, atLevel(level));
+    play({}, script);
   },
 );
 
-test.each(levels)(
-  "at level %d, the data that a moved member left behind does not replace it during an outage",
-  (level) => {
-    const script = (story: Story): void => {
-      const moved = story.followers[0]!;
-      const leftBehind = move(story, moved, "follower");
-      story.harm(moved, () => moved.replaceVolume(leftBehind));
-      // This is longer than the minute after which an empty volume may replace a member at another address.
-      story.simulation.pass(90_000);
-      expect(story.steps).toEqual([]);
-      expect(moved.node!.waiting!.message).toContain(
-        "is registered at http://elsewhere:2380, where the other members",
-      );
-      story.wipe(moved);
-      story.settles();
-    };
-    play({}, script, atLevel(level));
-  },
-);
+test("the data that a moved member left behind does not replace it during an outage", () => {
+  const script = (story: Story): void => {
+    const moved = story.followers[0]!;
+    const leftBehind = move(story, moved, "follower");
+    story.harm(moved, () => moved.replaceVolume(leftBehind));
+    // This is longer than the minute after which an empty volume may replace a member at another address.
+    story.simulation.pass(90_000);
+    expect(story.steps).toEqual([]);
+    expect(moved.node!.waiting!.message).toContain(
+      "is registered at http://elsewhere:2380, where the other members",
+    );
+    story.wipe(moved);
+    story.settles();
+  };
+  play({}, script);
+});

@@ -7,6 +7,7 @@ import type { JoinAnswer, JoinRequest } from "../../../src/member/managed/protoc
 import { encodeJson } from "../../../src/member/requests/peer-json";
 import { PutRequestSchema } from "../../../src/proto/gen/etcd/rpc_pb";
 import type { Hello } from "../../../src/bootstrap/managed/messages";
+import { clusterReport } from "../../../src/bootstrap/managed/test-support";
 import { DatabaseDamagedError } from "../../../src/storage/jobs/job-thread";
 import { dataDirectory, type Machine } from "./machine";
 import { flipLogBit, never, play } from "./story";
@@ -178,7 +179,7 @@ test("a member whose peers all run another cluster reports that, not a lost quor
     const [machine] = story.followers as [Machine];
     const { network } = simulation;
     simulation.mayHaveForeignPeers = true;
-    const cluster = { id: "f00", isLeader: true, voterUrls: [], isRemoved: false, forkId: "" };
+    const cluster = clusterReport({ id: "f00", isLeader: true });
     const identity = { incarnation: "1", volumeId: "0".repeat(32), name: "x", peerUrls: ["http://x:2380"] };
     const hello: Hello = { ...identity, size: 3, volume: "used", cluster };
     const request = network.request.bind(network);

@@ -53,6 +53,11 @@ export function decodeRecipient(text: string, place = "the recipient"): Uint8Arr
   throw badKey(`${place} is not a valid age public key (age1 and 58 more characters); copy it again`);
 }
 
+/** Redacts a private key that was entered as a recipient. The prefix is kept, so validation fails in the same way. */
+export function withoutIdentity(text: string): string {
+  return text.replace(/.+/g, (line) => (containsIdentity(line) ? "AGE-SECRET-KEY-1…" : line));
+}
+
 /** Validates recipients, and returns them sorted and without duplicates. @throws {AgeError} */
 export function parseRecipients(texts: readonly string[]): string[] {
   const recipients = [...new Set(texts.map((text) => text.trim()))];

@@ -1,13 +1,12 @@
-/** `migrate.sh` continues what the shell blocks in the manual of 0.7.0 began, on the Kubernetes and etcd of that time. */
+/** `migrate.sh` continues what the last release's script began, on an older Kubernetes and etcd. */
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { kubeadmVersion } from "../tools/kubeadm";
-import { blocksIn } from "../tools/manual";
-import { releases } from "../tools/released";
+import { releasedCommit } from "../tools/released";
+import type { Command } from "./command";
 import {
   editConfiguration,
-  init,
   installCurrent,
   runJobs,
   startUpgrade,
@@ -16,7 +15,6 @@ import {
 } from "./kubeadm";
 import type { Node } from "./node";
 import {
-  bootNodes,
   etcdFollowerOf,
   expectCalmKubelets,
   installTools,
@@ -28,6 +26,7 @@ import {
 } from "./scene";
 import {
   advisedSectionIn,
+  commandOf,
   copySnapshot,
   expectHarmlessRepetition,
   installScript,
@@ -40,21 +39,27 @@ import {
 import { upgradedImageTag } from "./software";
 import { Workload } from "./workload";
 
-function releasedBlock(name: string): string {
-  const page = runToEnd([
+const releasedScript = "/opt/released-migrate.sh";
+
+function installReleasedScript(...nodes: readonly Node[]): void {
+  const text = runToEnd([
     "git",
     "-C",
     repositoryDir,
     "show",
-    `${releases["0.7.0"].commit}:web/docs/kubernetes.md`,
+    `${releasedCommit}:src/deploy/kubeadm/migrate.sh`,
   ]);
-  return blocksIn(page).find(({ mark }) => mark === `kubeadm: ${name}`)!.text;
+  for (const node of nodes) node.write(releasedScript, text);
 }
 
-async function runBlock(name: string, ...nodes: readonly Node[]): Promise<void> {
-  logStep(`the block "${name}" of 0.7.0, on ${nodes.map((node) => node.name).join(", ")}`);
-  for (const output of await Promise.all(nodes.map((node) => node.run(releasedBlock(name)))))
-    expect(output).toMatch(/^OK: .*\n$/m);
+function startReleasedStep(step: string, node: Node): Command {
+  return node.start(commandOf(step).replace(/^\S+/, `bash ${releasedScript}`));
+}
+
+async function runReleasedStep(step: string, ...nodes: readonly Node[]): Promise<void> {
+  logStep(`${step} of the last release, on ${nodes.map((node) => node.name).join(", ")}`);
+  for (const output of await Promise.all(nodes.map((node) => startReleasedStep(step, node).succeeds())))
+    expect(output).toMatch(/^OK: /m);
 }
 
 const nextStepsOn = async (node: Node) => nextStepsIn(await statusOf(node));
@@ -62,15 +67,15 @@ const nextStepsOn = async (node: Node) => nextStepsIn(await statusOf(node));
 /** The script takes over at a different point on each node. */
 async function migrate(nodes: ThreeNodes): Promise<void> {
   const [first, second, third] = nodes;
-  await runBlock("prepare", ...nodes);
+  await runReleasedStep("prepare", ...nodes);
   expect(await nextStepsOn(third)).toEqual(["start"]);
-  await Promise.all([runBlock("start", first, second), runStep("start", third)]);
+  await Promise.all([runReleasedStep("start", first, second), runStep("start", third)]);
   expect(await nextStepsOn(first)).toEqual(["copy"]);
 
-  const copy = (await etcdFollowerOf(nodes)).start(releasedBlock("copy"));
+  const copy = startStep("copy", await etcdFollowerOf(nodes));
   await copy.prints("press Enter");
   const cutOvers = [
-    first.start(releasedBlock("cut over")),
+    startReleasedStep("cut-over", first),
     startStep("cut-over", second),
     startStep("cut-over", third),
   ];
@@ -121,13 +126,14 @@ async function upgrade(nodes: ThreeNodes): Promise<void> {
 
 isolatedTest(
   import.meta.path,
-  "three nodes finish a migration of 0.7.0, upgrade Kubernetes by a minor version, and roll back",
+  "three nodes finish a migration of the last release, upgrade Kubernetes by a minor version, and roll back",
   async () => {
     await using stack = new AsyncDisposableStack();
     const nodes = await startThreeNodes(stack, "older");
     const [first, second, third] = nodes;
     const workload = stack.use(new Workload(nodes));
     await installScript(...nodes);
+    installReleasedScript(...nodes);
     await workload.verify();
 
     const sinceMs = performance.now();
@@ -142,42 +148,13 @@ isolatedTest(
     for (const node of nodes) await expectHarmlessRepetition("move-ports", node);
     expect(await runStep("finish", first)).toContain("There is nothing to run.");
 
-    await Promise.all([runBlock("roll back: stop", first), runStep("roll-back stop", second, third)]);
+    await Promise.all([runReleasedStep("roll-back stop", first), runStep("roll-back stop", second, third)]);
     await runStep("roll-back save", first);
     copySnapshot(first, second, third);
     await runStep("roll-back restore", ...nodes);
     await workload.verify();
     expect(await storesOf(...nodes)).toEqual(["etcd", "etcd", "etcd"]);
     expectCalmKubelets(...nodes);
-  },
-  installTools,
-);
-
-isolatedTest(
-  import.meta.path,
-  "a single node finishes and rolls back a migration of 0.7.0, whose shell was killed",
-  async () => {
-    await using stack = new AsyncDisposableStack();
-    const [node] = (await bootNodes(stack, 1, "older")) as [Node];
-    await init(node);
-    const workload = stack.use(new Workload([node]));
-    await installScript(node);
-    const leaveRejectRule = () => node.run(". /etc/kubernetes/keelson/common.sh; iptables -w -I $reject");
-
-    await runBlock("prepare", node);
-    await runBlock("single node", node);
-    await leaveRejectRule();
-    expect(await nextStepsOn(node)).toEqual(["cut-over"]);
-    expect(nextStepsIn(await runStep("cut-over", node))).toEqual(["finish"]);
-    await workload.verify();
-    expect(await storesOf(node)).toEqual(["Keelson"]);
-
-    await leaveRejectRule();
-    await runStep("roll-back stop", node);
-    await runStep("roll-back restore", node);
-    await workload.verify();
-    expect(await storesOf(node)).toEqual(["etcd"]);
-    expectCalmKubelets(node);
   },
   installTools,
 );
