@@ -47,7 +47,9 @@ async function runTopLevel(parsed: TopLevel): Promise<void> {
       const { refusalOfEmptyStart } = await import("./server/restore-from/empty-start-refusal");
       const { refusalOfRootPassword } = await import("./server/root-password");
       const { refusalOfMasterKey } = await import("./server/key-ring");
+      const { refusalOfLowHold } = await import("./server/low-hold");
       const refusal =
+        refusalOfLowHold(parsed.options) ??
         (await refusalOfMasterKey(parsed.options)) ??
         (await refusalOfRootPassword(parsed.options)) ??
         (await refusalOfEmptyStart(parsed.options));

@@ -3,6 +3,7 @@ import { parseJsonObject } from "../base/text/json-object";
 import { connectionProblem } from "./connection-problem";
 import { fetchMember, fetchServer } from "./direct-fetch";
 import { refusalOfPlainHttp } from "./plain-probe";
+import { StallTimer } from "./stalls";
 import type { ClientTls } from "./tls";
 
 export interface RestOptions {
@@ -17,13 +18,14 @@ export interface RestOptions {
   readonly signal?: AbortSignal;
   /** Ignores `http_proxy` and `https_proxy`, as gRPC connections do. */
   readonly bypassesProxy?: boolean;
-  readonly redirect?: "follow" | "manual";
 }
 
 export interface RequestExtras {
   readonly headers?: Readonly<Record<string, string>>;
   /** A lower bound for the timeout of this request, for operations that are expected to be slow. */
   readonly timeoutMinMs?: number;
+  /** Streams a successful response from this offset, as `pieces`. The timeout then applies to each piece. */
+  readonly downloadFrom?: number;
 }
 
 export interface RestResponse<Body> {
@@ -33,6 +35,8 @@ export interface RestResponse<Body> {
   readonly body: Body | undefined;
   /** The body of an error response. Undefined if the request succeeded or the body is not a JSON object. */
   readonly problem: Problem | undefined;
+  /** The body of a successful download. Throws if it breaks off or stalls. */
+  readonly pieces?: AsyncIterable<Uint8Array>;
 }
 
 /** Problem details (RFC 9457). The fields are not validated, because the server may not be Keelson. */
@@ -43,7 +47,6 @@ export interface Problem {
   readonly reason?: unknown;
   readonly outcome?: unknown;
   readonly sealedCause?: unknown;
-  readonly etcd?: { readonly message?: unknown } | null;
 }
 
 /** No complete response arrived. The request may still take effect. */
@@ -56,6 +59,7 @@ export class RestUnreachable extends Error {
     cause: unknown,
     /** Whether the request timed out or `RestOptions.signal` ended it. */
     readonly wasAborted: boolean,
+    private readonly wasSent: boolean,
   ) {
     const reason = connectionProblem(cause, endpoint);
     super(`${endpoint} cannot be reached: ${reason}`, { cause });
@@ -64,12 +68,17 @@ export class RestUnreachable extends Error {
 
   /** False if the request certainly did not reach the server. */
   get mayHaveArrived(): boolean {
-    const code = (this.cause as NodeJS.ErrnoException | undefined)?.code;
-    return !/^(?:ECONNREFUSED|ENOTFOUND|ENOENT)$/.test(String(code));
+    const { name, code } = Object(this.cause) as NodeJS.ErrnoException;
+    return (
+      this.wasSent && name !== "CertificateError" && !/^(?:ECONNREFUSED|ENOTFOUND|ENOENT)$/.test(String(code))
+    );
   }
 }
 
-/** Sends requests to one member. Paths are relative to `/api/v1`. */
+/** A healthy member responds within this time. A wrong guess only changes the order of the endpoints. */
+const healthTimeoutMs = 1_000;
+
+/** Sends requests to one member, and follows no redirects. Paths are relative to `/api/v1`. */
 export class RestClient {
   #servesPlainHttp = false;
 
@@ -82,77 +91,113 @@ export class RestClient {
   async request(
     method: string,
     path: string,
-    /** Sent as JSON, except that bytes are sent unchanged. */
+    /** Sent as JSON, except that bytes are sent unchanged. A stream of bytes has no timeout: it may take hours. */
     content?: unknown,
-    extras: RequestExtras = {},
+    { timeoutMinMs = 0, downloadFrom, headers: ownHeaders }: RequestExtras = {},
   ): Promise<RestResponse<object>> {
-    const { timeoutMs, isTimeoutFixed } = this.options;
-    const timeout = AbortSignal.timeout(
-      isTimeoutFixed ? timeoutMs : Math.max(timeoutMs, extras.timeoutMinMs ?? 0),
-    );
-    const signal = this.options.signal ? AbortSignal.any([timeout, this.options.signal]) : timeout;
-    const isRaw = content instanceof Uint8Array;
-    const type = isRaw ? "application/octet-stream" : "application/json";
-    const headers = { ...(method !== "GET" && { "content-type": type }), ...extras.headers };
-    const body = content === undefined ? {} : { body: isRaw ? content : JSON.stringify(content) };
-    return this.#exchange(path, headers, { method, signal, ...body });
-  }
-
-  /** Streams `content` as the body of a POST request. There is no timeout, because an upload may take hours. */
-  upload(path: string, content: AsyncIterable<Uint8Array>): Promise<RestResponse<object>> {
-    const pieces = content[Symbol.asyncIterator]();
-    const body = new ReadableStream<Uint8Array>({
-      async pull(controller) {
-        const next = await pieces.next();
-        if (next.done === true) controller.close();
-        else controller.enqueue(next.value);
-      },
-      cancel: async () => void (await pieces.return?.()),
-    });
-    const init = { method: "POST", body, signal: this.options.signal ?? null };
-    return this.#exchange(path, { "content-type": "application/octet-stream" }, init);
-  }
-
-  async #exchange(
-    path: string,
-    headers: Readonly<Record<string, string>>,
-    init: RequestInit,
-  ): Promise<RestResponse<object>> {
-    try {
-      const response = await this.#fetch(path, headers, init);
+    const { authorization: given, isTimeoutFixed, signal: closed } = this.options;
+    const timeoutMs = Math.max(this.options.timeoutMs, isTimeoutFixed ? 0 : timeoutMinMs);
+    const stalls = downloadFrom === undefined ? undefined : new StallTimer();
+    const timeout = isStream(content) ? undefined : (stalls?.signal ?? AbortSignal.timeout(timeoutMs));
+    const signal = AbortSignal.any([timeout, closed].filter((one) => one !== undefined));
+    const authorization = typeof given === "function" ? given() : given;
+    const { type, body } = encoded(content);
+    const headers = {
+      ...(method !== "GET" && { "content-type": type }),
+      ...(stalls && { range: `bytes=${downloadFrom}-` }),
+      ...(authorization !== undefined && { authorization }),
+      ...ownHeaders,
+    };
+    let wasSent = false;
+    const unreachable = (error: unknown) => {
+      // The stall timer also aborts a download that has failed for another reason.
+      const timedOut = stalls ? Object(error).name === "TimeoutError" : timeout?.aborted;
+      return new RestUnreachable(
+        this.endpoint,
+        error,
+        timedOut === true || closed?.aborted === true,
+        wasSent,
+      );
+    };
+    const exchange = async (): Promise<RestResponse<object>> => {
+      // A body may contain passwords, keys or a snapshot.
+      const refusal = "authorization" in headers || body !== null ? await this.#probe(signal) : undefined;
+      wasSent = refusal === undefined;
+      const response = refusal ?? (await this.#fetch(`/api/v1${path}`, { method, headers, body, signal }));
       const { ok, status } = response;
+      if (ok && stalls) {
+        const pieces = rethrowing(stalls.chunksOf(response, timeoutMs, 1), unreachable);
+        return { status, text: "", body: undefined, problem: undefined, pieces };
+      }
       const text = await response.text();
       const parsed = parseJsonObject(text);
       return { status, text, body: ok ? parsed : undefined, problem: ok ? undefined : parsed };
+    };
+    try {
+      return await (stalls?.within(timeoutMs, exchange()) ?? exchange());
     } catch (error) {
-      throw new RestUnreachable(this.endpoint, error, init.signal?.aborted === true);
+      throw unreachable(error);
     }
   }
 
-  /** Requests a file from `offset` to its end. There is no timeout, because a download may take hours. */
-  download(path: string, offset: number, stalled?: AbortSignal): Promise<Response> {
-    const signal = AbortSignal.any([this.options.signal, stalled].filter((one) => one !== undefined));
-    return this.#fetch(path, { range: `bytes=${offset}-` }, { signal });
+  /** A quick check without credentials. Alarms and roles that concern the whole cluster do not count. */
+  async health(): Promise<"healthy" | "no-leader" | "other"> {
+    const timeout = AbortSignal.timeout(Math.min(this.options.timeoutMs, healthTimeoutMs));
+    const signal = AbortSignal.any([timeout, this.options.signal].filter((one) => one !== undefined));
+    try {
+      const response = await this.#fetch("/health?exclude=NOSPACE&exclude=MIGRATION&exclude=STANDBY", {
+        signal,
+      });
+      const { health, reason } = parseJsonObject(await response.text()) ?? {};
+      if (health === "true") return "healthy";
+      return reason === "RAFT NO LEADER" ? "no-leader" : "other";
+    } catch {
+      // The request itself reports why the member cannot be reached.
+      return "other";
+    }
   }
 
-  async #fetch(
-    path: string,
-    ownHeaders: Readonly<Record<string, string>>,
-    init: RequestInit,
-  ): Promise<Response> {
-    const { authorization: given, tls, bypassesProxy = false, redirect = "follow" } = this.options;
-    const authorization = typeof given === "function" ? given() : given;
-    const headers = { ...ownHeaders, ...(authorization !== undefined && { authorization }) };
-    const send = bypassesProxy ? fetchMember : fetchServer;
-    // A body may contain passwords, keys or a snapshot.
-    const isConfidential = authorization !== undefined || init.body !== undefined;
-    if (isConfidential && /^http:/i.test(this.endpoint) && !this.#servesPlainHttp) {
-      const refusal = await refusalOfPlainHttp((probed) =>
-        send(this.endpoint, probed, { signal: init.signal ?? null, redirect: "manual" }),
-      );
-      if (refusal !== undefined) return refusal;
-      this.#servesPlainHttp = true;
-    }
-    return send(this.endpoint, `/api/v1${path}`, { ...init, headers, redirect }, tls);
+  async #probe(signal: AbortSignal): Promise<Response | undefined> {
+    if (this.#servesPlainHttp || !/^http:/i.test(this.endpoint)) return undefined;
+    const refusal = await refusalOfPlainHttp((path) => this.#fetch(path, { signal }));
+    this.#servesPlainHttp = refusal === undefined;
+    return refusal;
+  }
+
+  #fetch(path: string, init: RequestInit): Promise<Response> {
+    const send = this.options.bypassesProxy ? fetchMember : fetchServer;
+    return send(this.endpoint, path, { ...init, redirect: "manual" }, this.options.tls);
+  }
+}
+
+export const isStream = (content: unknown): content is AsyncIterable<Uint8Array> =>
+  Symbol.asyncIterator in Object(content);
+
+function encoded(content: unknown): { type: string; body: NonNullable<RequestInit["body"]> | null } {
+  const type = "application/octet-stream";
+  if (content instanceof Uint8Array) return { type, body: content };
+  if (!isStream(content))
+    return { type: "application/json", body: content === undefined ? null : JSON.stringify(content) };
+  const pieces = content[Symbol.asyncIterator]();
+  const body = new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const next = await pieces.next();
+      if (next.done === true) controller.close();
+      else controller.enqueue(next.value);
+    },
+    cancel: async () => void (await pieces.return?.()),
+  });
+  return { type, body };
+}
+
+/** Passes the pieces on, and replaces an error of their source. */
+export async function* rethrowing(
+  pieces: AsyncIterable<Uint8Array>,
+  replace: (error: unknown) => unknown,
+): AsyncIterable<Uint8Array> {
+  try {
+    yield* pieces;
+  } catch (error) {
+    throw replace(error);
   }
 }

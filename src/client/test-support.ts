@@ -18,5 +18,5 @@ export async function callOnce<Name extends MethodName>(
   }
 }
 
-/** The routes with which a fake member passes the check of `plain-probe.ts`. */
-export const plainRoutes = { "/version": () => Response.json({}) };
+/** The routes with which a fake member passes the check of `plain-probe.ts`, and reports no health. */
+export const plainRoutes = { "/version": () => Response.json({}), "/health": () => Response.json({}) };

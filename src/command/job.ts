@@ -1,14 +1,15 @@
 /** The command `keelson job`, which lists, waits for and cancels the long-running jobs of members. */
 import { countOf } from "../base/text/format";
-import type { RestClient } from "../client/rest-client";
+import { joinSentences } from "../base/text/sentences";
 import type { JobJson } from "../rest/operations/maintenance";
 import { type Command, command } from "./framework/command-line";
 import { Failure } from "./framework/failure";
+import { withProgress } from "./framework/progress";
 import { progressOf, reportFlags } from "./framework/report";
 import { clusterFlags, Remote } from "./inspect/remote";
 import { percent, safe } from "./inspect/screen";
-import { awaitJob, type JobResultOf } from "./rest-job";
-import { getBody, sendRequest } from "./rest-request";
+import { awaitJob, type JobResultOf, type RemoteJob } from "./rest-job";
+import { askEach, keepFailure, RequestFailed, sendRequest, summaryOf } from "./rest-request";
 import { factLines } from "./safeguards/common";
 import { printResult, printTable, timeOf } from "./result";
 
@@ -18,22 +19,13 @@ type ListedJob = JobJson & { readonly endpoint: string };
 
 /** Each member has its own jobs, so all endpoints are queried. Throws if none responds. */
 async function listJobs(remote: Remote): Promise<{ jobs: ListedJob[]; errors: string[] }> {
-  const errors: string[] = [];
-  const lists = await Promise.all(
-    remote.options.endpoints.map(async (endpoint) => {
-      try {
-        const client = remote.clientOf(endpoint);
-        const { jobs } = await getBody(remote, "/jobs", { client });
-        return jobs.map((job) => ({ ...job, endpoint }));
-      } catch (error) {
-        if (!(error instanceof Failure)) throw error;
-        errors.push(error.message);
-        return [];
-      }
-    }),
+  const { served, failures } = await askEach(remote, "/jobs");
+  if (served.length === 0) throw new Failure(1, summaryOf(failures));
+  const jobs = served.flatMap(({ body, client: { endpoint } }) =>
+    body!.jobs.map((job) => ({ ...job, endpoint })),
   );
-  if (errors.length === lists.length) throw new Failure(1, errors.join(" "));
-  return { jobs: lists.flat().sort((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt)), errors };
+  jobs.sort((a, b) => Date.parse(b.startedAt) - Date.parse(a.startedAt));
+  return { jobs, errors: failures.map(({ message }) => message) };
 }
 
 function progressText({ state, progress: { done, total } }: JobJson): string {
@@ -70,25 +62,20 @@ const listCommand = command({
  * Finds the member that has the job. It requests the job by id, because a user who started an import or a copy may read
  * that job, but may not list jobs.
  */
-async function ownerOf(remote: Remote, id: string): Promise<RestClient> {
-  const errors: string[] = [];
-  for (const endpoint of remote.options.endpoints) {
-    try {
-      const { body, client } = await sendRequest(remote, {
-        method: "GET",
-        path: pathOf(id),
-        client: remote.clientOf(endpoint),
-        allowsMissing: true,
-      });
-      if (body?.id === id) return client;
-    } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      errors.push(error.message);
+async function findJob(remote: Remote, id: string): Promise<RemoteJob> {
+  const failures: RequestFailed[] = [];
+  const clients = remote.clients();
+  for (const client of clients) {
+    const request = { method: "GET", path: pathOf(id), client, allowsMissing: true } as const;
+    const result = await sendRequest(remote, request).catch(keepFailure);
+    if (!(result instanceof RequestFailed)) {
+      if (result.body?.id === id) return { remote, client, id };
+    } else if (failures.push(result) === clients.length || result.status === 401) {
+      throw new Failure(1, summaryOf(failures));
     }
   }
-  if (errors.length === remote.options.endpoints.length) throw new Failure(1, errors.join(" "));
   const advice = "Make sure that --endpoints includes the member that started the job.";
-  throw new Failure(1, [`job ${safe(id)} not found.`, ...errors, advice].join(" "));
+  throw new Failure(1, joinSentences(`job ${safe(id)} not found`, summaryOf(failures), advice));
 }
 
 /** The fields of a result that people need. Each kind of job has only some of them. */
@@ -108,7 +95,8 @@ const waitCommand = command({
   flags: { ...clusterFlags, ...reportFlags },
   async run({ flags, arguments: [id] }) {
     const progress = { ...progressOf(flags), unit: undefined };
-    const job = await awaitJob(await ownerOf(await Remote.of(flags), id), id, progress);
+    const found = await findJob(await Remote.of(flags), id);
+    const job = await withProgress((report) => awaitJob(found, report), progress);
     const { written, conflicts = 0, revision, sound, problem } = (job.result ?? {}) as JobResult;
     const facts = factLines({
       Kind: job.kind,
@@ -137,7 +125,7 @@ const cancelCommand = command({
     const { body } = await sendRequest(remote, {
       method: "DELETE",
       path: pathOf(id),
-      client: await ownerOf(remote, id),
+      client: (await findJob(remote, id)).client,
       checkWith: "keelson job list",
     });
     const text =

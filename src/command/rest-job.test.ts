@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { RestClient } from "../client/rest-client";
+import { Remote } from "./inspect/remote";
 import { followJob } from "./rest-job";
 
 const job = (state: string, more = {}) => Response.json({ state, progress: { done: 1, total: 2 }, ...more });
@@ -11,12 +11,9 @@ async function follow(respond: (method: string, count: number) => Response) {
     port: 0,
     fetch: ({ method }) => respond(method, ++count),
   });
-  const client = new RestClient(server.url.origin, {
-    authorization: undefined,
-    tls: undefined,
-    timeoutMs: 60_000,
-  });
-  return await followJob(client, "j-1", { what: "the copy", ifIncomplete: "keys remain", checkWith: "look" });
+  const remote = new Remote({ endpoints: [server.url.origin] }, 60_000, true);
+  const started = { remote, client: remote.clients()[0]!, id: "j-1" };
+  return await followJob(started, { what: "the copy", ifIncomplete: "keys remain", checkWith: "look" });
 }
 
 test("returns the result, also after a temporary error", async () => {
@@ -32,7 +29,8 @@ test("reports a failure, and escapes the member's text", async () => {
 });
 
 test("does not report a forgotten job as failed", async () => {
-  await expect(follow(() => new Response("", { status: 404 }))).rejects.toThrow(
+  const problem = { type: "urn:keelson:problem:not-found", detail: "Job not found." };
+  await expect(follow(() => Response.json(problem, { status: 404 }))).rejects.toThrow(
     /^the outcome of the copy is unknown: .*; check with look$/,
   );
 });

@@ -1,14 +1,14 @@
 /** Waits for a job on a member, with a progress bar. Ctrl+C cancels the job. */
 import { constants } from "node:os";
-import { type RestClient, RestUnreachable } from "../client/rest-client";
+import type { RestClient } from "../client/rest-client";
 import type { JobJson } from "../rest/operations/maintenance";
 import { Failure } from "./framework/failure";
 import { complain } from "./framework/output";
 import { type ProgressOptions, type Report, withProgress } from "./framework/progress";
 import { safe } from "./inspect/screen";
-import { type RequestOptions, sendRequest } from "./rest-request";
+import { keepFailure, RequestFailed, type RequestOptions, sendRequest } from "./rest-request";
 import type { Remote } from "./inspect/remote";
-import { type Existing, type PathOf, requestOperation, type ResponseOf } from "./rest-operations";
+import type { Existing, PathOf, ResponseOf } from "./rest-operations";
 
 const firstPollMs = 10;
 const pollMaxMs = 250;
@@ -30,20 +30,27 @@ export interface JobOptions {
   readonly checkWith?: string;
 }
 
+/** A job exists only on the member that started it. */
+export interface RemoteJob {
+  readonly remote: Remote;
+  readonly client: RestClient;
+  readonly id: string;
+}
+
 /** Waits until a job has ended, whatever its outcome. Ctrl+C only stops waiting. */
-export async function awaitJob(client: RestClient, id: string, progress: ProgressOptions): Promise<JobJson> {
-  const job = await withProgress((report) => poll(client, id, { exitCode: undefined }, report), progress);
+export async function awaitJob(started: RemoteJob, report: Report): Promise<JobJson> {
+  const job = await poll(started, { exitCode: undefined }, report);
   if (typeof job !== "string") return job;
-  throw new Failure(1, safe(`the outcome of the job is unknown: ${client.endpoint}: ${job}`));
+  throw new Failure(1, `the outcome of the job is unknown: ${job}`);
 }
 
 /**
- * Resolves with the result of the job. `client` must be that of the member that started it. Throws a `Failure` if the
- * job fails or is canceled, or if its outcome is unknown. A job that completes despite Ctrl+C counts as completed.
+ * Resolves with the result of the job. Throws a `Failure` if the job fails or is canceled, or if its outcome is
+ * unknown. A job that completes despite Ctrl+C counts as completed.
  */
-export async function followJob(client: RestClient, id: string, options: JobOptions): Promise<unknown> {
+export async function followJob(started: RemoteJob, options: JobOptions): Promise<unknown> {
   const { what, checkWith } = options;
-  options.onStart?.(id);
+  options.onStart?.(started.id);
   const ifIncomplete =
     typeof options.ifIncomplete === "function" ? options.ifIncomplete() : options.ifIncomplete;
   const advice = checkWith === undefined ? "" : `; check with ${checkWith}`;
@@ -57,9 +64,9 @@ export async function followJob(client: RestClient, id: string, options: JobOpti
   };
   for (const signal of signals) process.on(signal, onSignal);
   try {
-    const job = await withProgress((report) => poll(client, id, interrupt, report), options.progress);
+    const job = await withProgress((report) => poll(started, interrupt, report), options.progress);
     if (typeof job === "string") {
-      throw new Failure(1, safe(`the outcome of ${what} is unknown: ${client.endpoint}: ${job}${advice}`));
+      throw new Failure(1, safe(`the outcome of ${what} is unknown: ${job}${advice}`));
     }
     if (job.state === "done") return job.result;
     const isCanceled = job.state === "canceled";
@@ -90,7 +97,7 @@ export async function runJob<Path extends PathOf<"POST">>(
     checkWith: options.checkWith,
     ...request,
   });
-  return (await followJob(client, (body as JobJson).id, options)) as JobResultOf<Path>;
+  return (await followJob({ remote, client, id: (body as JobJson).id }, options)) as JobResultOf<Path>;
 }
 
 interface Interrupt {
@@ -99,38 +106,35 @@ interface Interrupt {
 
 /** Resolves with the finished job, or with the reason why its state cannot be read. */
 async function poll(
-  client: RestClient,
-  id: string,
+  { remote, client, id }: RemoteJob,
   interrupt: Interrupt,
   report: Report,
 ): Promise<JobJson | string> {
+  const request = {
+    path: `/jobs/${encodeURIComponent(id)}`,
+    client,
+    allowsMissing: true,
+    isReadOnly: true,
+  } as const;
   let failures = 0;
   for (let waitMs = firstPollMs; ; waitMs = Math.min(2 * waitMs, pollMaxMs)) {
-    let reason: string;
-    try {
-      // Canceling is idempotent, and also returns the job.
-      const method = interrupt.exitCode === undefined ? "GET" : "DELETE";
-      const { status, body, problem } = await requestOperation(
-        client,
-        method,
-        `/jobs/${encodeURIComponent(id)}`,
-      );
-      if (body !== undefined) {
-        if (body.state !== "running") return body;
-        if (body.progress.total > 0) report(body.progress.done, body.progress.total);
-        failures = 0;
-        await Bun.sleep(waitMs);
-        continue;
-      }
-      if (status === 404) return "job not found; the member has restarted, or is behind a load balancer";
-      reason = typeof problem?.detail === "string" ? problem.detail.replace(/\.$/, "") : `HTTP ${status}`;
-      // Repeating a rejected password would trigger the login throttle.
-      if (status === 401 || status === 403) return reason;
-    } catch (error) {
-      if (!(error instanceof RestUnreachable)) throw error;
-      reason = error.wasAborted ? "no response within --command-timeout" : error.reason;
+    // Canceling is idempotent, and also returns the job.
+    const method = interrupt.exitCode === undefined ? "GET" : "DELETE";
+    const result = await sendRequest(remote, { method, ...request }).catch(keepFailure);
+    if (result instanceof RequestFailed) {
+      const mayPass = !result.isFinal || result.status === 429;
+      if (!mayPass || ++failures > failuresMax) return result.message.replace(/\.$/, "");
+      await Bun.sleep(2 * waitMs);
+      continue;
     }
-    if (++failures > failuresMax) return reason;
+    const { body } = result;
+    if (body === undefined)
+      return safe(
+        `${client.endpoint}: job not found; the member has restarted, or is behind a load balancer`,
+      );
+    if (body.state !== "running") return body;
+    if (body.progress.total > 0) report(body.progress.done, body.progress.total);
+    failures = 0;
     await Bun.sleep(waitMs);
   }
 }

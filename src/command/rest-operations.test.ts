@@ -1,8 +1,8 @@
 /** `npm run check` evaluates the lines after `@ts-expect-error`: it fails if one of them has no error. */
 import { expect, test } from "bun:test";
-import { RestClient } from "../client/rest-client";
+import { Remote } from "./inspect/remote";
 import type { JobResultOf } from "./rest-job";
-import { requestOperation } from "./rest-operations";
+import { sendRequest } from "./rest-request";
 
 test("the method and the path determine which fields a command may read", async () => {
   await using server = Bun.serve({
@@ -10,23 +10,19 @@ test("the method and the path determine which fields a command may read", async 
     port: 0,
     fetch: () => Response.json({ name: "a", more: false, state: "done", result: { members: ["m1"] } }),
   });
-  const client = new RestClient(server.url.origin, {
-    authorization: undefined,
-    tls: undefined,
-    timeoutMs: 60_000,
-    bypassesProxy: true,
-  });
+  const remote = new Remote({ endpoints: [server.url.origin] }, 60_000, true);
   const name: string = "a";
 
-  const moment = (await requestOperation(client, "PUT", `/moments/${name}`)).body!;
-  const page = (await requestOperation(client, "GET", `/moments/${name}/keys?limit=${name}`)).body!;
+  const moment = (await sendRequest(remote, { method: "PUT", path: `/moments/${name}` })).body!;
+  const page = (await sendRequest(remote, { method: "GET", path: `/moments/${name}/keys?limit=${name}` }))
+    .body!;
   expect([moment.name, page.more]).toEqual(["a", false]);
   // @ts-expect-error The field is misspelled.
   expect(moment.nmae).toBeUndefined();
   // @ts-expect-error The field belongs to another operation, whose path starts in the same way.
   expect(page.until).toBeUndefined();
 
-  const job = (await requestOperation(client, "POST", "/maintenance/rotate-data-keys")).body!;
+  const job = (await sendRequest(remote, { method: "POST", path: "/maintenance/rotate-data-keys" })).body!;
   const result: JobResultOf<"/maintenance/rotate-data-keys"> = job.result!;
   expect(result.members).toEqual(["m1"]);
   // @ts-expect-error The field belongs to the result of another job.
@@ -35,9 +31,9 @@ test("the method and the path determine which fields a command may read", async 
   expect(job.state === "cancelled").toBe(false);
 
   // @ts-expect-error The path does not exist.
-  await requestOperation(client, "GET", "/momnets");
+  await sendRequest(remote, { method: "GET", path: "/momnets" });
   // @ts-expect-error The path does not exist, although a parameter could end with the misspelled part.
-  await requestOperation(client, "PUT", `/moments/${name}/untill`);
+  await sendRequest(remote, { method: "PUT", path: `/moments/${name}/untill` });
   // @ts-expect-error The path has no such method.
-  await requestOperation(client, "DELETE", "/overview");
+  await sendRequest(remote, { method: "DELETE", path: "/overview" });
 });

@@ -2,10 +2,9 @@
  * Gives a command's REST requests the types that the server declares. The method and the path select the operation, so
  * a command cannot name a path that does not exist, or read a field that the operation's schema lacks.
  *
- * The query and the body of a request are not checked. Responses are not validated at runtime, and members of older
- * releases omit newer fields.
+ * The query and the body of a request are not checked. Responses are not validated at runtime, and members of the
+ * previous release omit newer fields.
  */
-import type { RequestExtras, RestClient, RestResponse } from "../client/rest-client";
 import type { DeclaredOperation } from "../rest/operations/all";
 import type { BodyOf } from "../rest/response-types";
 
@@ -52,33 +51,3 @@ type UnknownIfNever<Body> = [Body] extends [never] ? unknown : Body;
 export type ResponseOf<Verb extends Method, Path> = Path extends string
   ? UnknownIfNever<BodyOf<ResponsesAt<OperationOf<Verb>, Path>>>
   : never;
-
-/** Like {@link RestClient.request}. */
-export function requestOperation<Verb extends Method, Path extends PathOf<Verb>>(
-  client: RestClient,
-  method: Verb,
-  path: Existing<Verb, Path>,
-  content?: unknown,
-  extras?: RequestExtras,
-): Promise<RestResponse<ResponseOf<Verb, Path>>> {
-  return client.request(method, path, content, extras) as Promise<RestResponse<ResponseOf<Verb, Path>>>;
-}
-
-/** Like {@link RestClient.download}. */
-export function downloadFromOperation<Path extends PathOf<"GET">>(
-  client: RestClient,
-  path: Existing<"GET", Path>,
-  offset: number,
-  stalled?: AbortSignal,
-): Promise<Response> {
-  return client.download(path, offset, stalled);
-}
-
-/** Like {@link RestClient.upload}. */
-export function uploadToOperation<Path extends PathOf<"POST">>(
-  client: RestClient,
-  path: Existing<"POST", Path>,
-  content: AsyncIterable<Uint8Array>,
-): Promise<RestResponse<ResponseOf<"POST", Path>>> {
-  return client.upload(path, content) as Promise<RestResponse<ResponseOf<"POST", Path>>>;
-}

@@ -33,16 +33,6 @@ test.each([
   });
 });
 
-test("a field that 0.2.0 does not know is reported as a missing feature", async () => {
-  const rejection = () => Response.json({ detail: "The body at /at: Unexpected property." }, { status: 400 });
-  await using member = Bun.serve({ hostname: "127.0.0.1", port: 0, routes: plainRoutes, fetch: rejection });
-  const words = ["--to-revision=2", "--yes", `--endpoints=${member.url.origin}`];
-  expect(await runCaptured("keelson restore", await loadCommand("restore"), words)).toMatchObject({
-    code: 1,
-    error: expect.stringContaining("requires Keelson 0.3.0 or later"),
-  });
-});
-
 test("--command-timeout also limits a request that has a longer default", async () => {
   await using member = Bun.serve({
     hostname: "127.0.0.1",

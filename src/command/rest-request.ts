@@ -1,31 +1,37 @@
-/** Sends a command's REST request to the first member that can serve it. */
+/** The one function through which commands call the REST API, with the rule for trying another endpoint. */
+import { messageOf, notServingText } from "../base/errors";
+import { joinSentences } from "../base/text/sentences";
 import {
+  isStream,
   type RequestExtras,
   type RestClient,
   type RestResponse,
   RestUnreachable,
+  rethrowing,
 } from "../client/rest-client";
-import { joinSentences } from "../base/text/sentences";
 import { Failure } from "./framework/failure";
-import { groupedByCause, refusalOf, type Remote } from "./inspect/remote";
-import { loginAdviceOf } from "./login-advice";
+import type { Remote } from "./inspect/remote";
 import { safe } from "./inspect/screen";
+import { type FailedAttempt, lacksOperation, refusedAttempt, unansweredAttempt } from "./rest-failure";
 import type { Existing, Method, PathOf, ResponseOf } from "./rest-operations";
 
 export interface RequestOptions extends RequestExtras {
-  readonly body?: object;
+  /** A stream of bytes is uploaded. It can be read only once, so only one member is tried. */
+  readonly body?: object | undefined;
+  /** A successful response without this field does not come from Keelson. */
+  readonly requiredField?: string;
   /** The command that shows whether a write with an unknown outcome was applied. */
   readonly checkWith?: string | undefined;
   /** Returns status 404 for a missing resource, instead of failing. */
   readonly allowsMissing?: boolean;
   /** Returns the response for a point that is older than the history, instead of failing. */
   readonly allowsCompacted?: boolean;
-  /** Appends the problem's advice to its message. Only for operations whose advice is not specific to REST. */
+  /** Appends the problem's advice to its message, unless it is for HTTP clients. */
   readonly showsFix?: boolean;
   /** The request changes nothing despite its method, as in a dry run. */
   readonly isReadOnly?: boolean;
-  /** The first release that has the operation, if it is later than 0.3.0. */
-  readonly since?: string;
+  /** Repeating this POST request is harmless, as it is for PUT and DELETE. */
+  readonly isRepeatable?: boolean;
   /** Sends the request only to this member, which has the job or preview. */
   readonly client?: RestClient | undefined;
 }
@@ -39,48 +45,68 @@ export interface RestRequest<Verb extends Method, Path> extends RequestOptions {
 export interface ServedResponse<Body> extends RestResponse<Body> {
   /** The member that responded. Jobs and previews exist only there. */
   readonly client: RestClient;
+  /** Why the endpoints that were tried before have failed. Empty if there were none. */
+  readonly skipped: string;
 }
-
-/** A request has failed because no member can serve it at present. */
-export class NotServed extends Failure {}
 
 type AnyRequest = RestRequest<Method, string>;
+type Attempt = FailedAttempt & { readonly endpoint: string };
 
-/** A failed attempt to send the request to one member. */
-interface FailedAttempt {
-  readonly reason: string;
-  /** The member may have applied the request, unless it changes nothing. */
-  readonly hasUnknownOutcome: boolean;
-  /** The same member may serve the request later. */
-  readonly isTemporary: boolean;
-  /** All other members would respond in the same way. */
+/** The message names each cause once, with its endpoints. The other fields describe the last response. */
+export class RequestFailed extends Failure {
+  /** Undefined if no endpoint has responded. */
+  readonly status: number | undefined;
+  readonly isUnsupported: boolean;
+  /** Repeating the request would not help, at any member. */
   readonly isFinal: boolean;
+  /** No member can serve the request at present, but one may later. */
+  readonly isTemporary: boolean;
+  /** No endpoint has responded, and one has closed the connection instead. */
+  readonly wasDisconnected: boolean;
+  readonly mayHaveApplied: boolean;
+
+  constructor(request: AnyRequest, attempts: readonly Attempt[]) {
+    super(1, failureText(request, attempts));
+    const last = attempts.findLast(({ status }) => status !== undefined);
+    this.status = last?.status;
+    this.isUnsupported = last?.isUnsupported === true;
+    this.isFinal = last?.isFinal === true;
+    this.isTemporary = attempts.some((one) => one.isTemporary);
+    this.wasDisconnected = !last && attempts.some((one) => one.hasUnknownOutcome && !one.isTemporary);
+    this.mayHaveApplied = mayHaveApplied(request, attempts);
+  }
 }
 
-/** Resolves with a successful response. Otherwise throws a `Failure` that names each cause once. */
+/** Tries the endpoints in turn, and resolves with the first successful response. Otherwise throws {@link RequestFailed}. */
 export async function sendRequest<Verb extends Method, Path extends PathOf<Verb>>(
   remote: Remote,
   request: RestRequest<Verb, Existing<Verb, Path>>,
 ): Promise<ServedResponse<ResponseOf<Verb, Path>>> {
-  const { method, path, body } = request;
-  const failures: (FailedAttempt & { readonly endpoint: string })[] = [];
-  for (const client of clientsFor(remote, request)) {
-    let failure: FailedAttempt;
-    try {
-      const response = await remote.request(client, method, path, body, request);
-      if (isExpected(response, request, mayHaveApplied(request, failures))) return { ...response, client };
-      failure = refusedAttempt(response, request);
-    } catch (error) {
+  const attempts: Attempt[] = [];
+  if (!request.client) await remote.preferHealthy();
+  for (const client of request.client ? [request.client] : remote.clients()) {
+    const unanswered = (error: unknown): Attempt => {
       if (!(error instanceof RestUnreachable)) throw error;
-      failure = unansweredAttempt(error);
+      return { ...unansweredAttempt(error, remote.timeoutText), endpoint: client.endpoint };
+    };
+    const result = await client
+      .request(request.method, request.path, request.body, request)
+      .catch(unanswered);
+    if ("reason" in result) attempts.push(await withLostQuorum(client, result));
+    else if (isExpected(result, request, attempts)) {
+      if (!request.client) remote.preferred = client.endpoint;
+      const pieces =
+        result.pieces &&
+        rethrowing(result.pieces, (error) => new RequestFailed(request, [unanswered(error)]));
+      const body = result.body as ResponseOf<Verb, Path>;
+      return { ...result, ...(pieces && { pieces }), body, client, skipped: failureText(request, attempts) };
+    } else {
+      const refusal = refusedAttempt(await withCause(remote, client, result), request.showsFix === true);
+      attempts.push(await withLostQuorum(client, { ...refusal, endpoint: client.endpoint }));
     }
-    failures.push({ ...failure, endpoint: client.endpoint });
-    if (failure.isFinal || couldApplyTwice(request, failures)) break;
+    if (attempts.at(-1)!.isFinal || couldApplyTwice(request, attempts) || isStream(request.body)) break;
   }
-  const lines = groupedByCause(failures.map(({ endpoint, reason }) => `${endpoint}: ${reason}`));
-  if (mayHaveApplied(request, failures)) lines.push(unknownOutcomeText(request));
-  const isTemporary = failures.some((failure) => failure.isTemporary);
-  throw new (isTemporary ? NotServed : Failure)(1, safe(joinSentences(...lines)));
+  throw new RequestFailed(request, attempts);
 }
 
 /** Sends a GET request, and resolves with the body of the response. */
@@ -92,80 +118,102 @@ export async function getBody<Path extends PathOf<"GET">>(
   return (await sendRequest(remote, { method: "GET", path, ...extras })).body!;
 }
 
-function clientsFor(remote: Remote, { client }: AnyRequest): RestClient[] {
-  return client ? [client] : remote.options.endpoints.map((endpoint) => remote.clientOf(endpoint));
+/** Sends a GET request to every endpoint at once. The results are in the order of the endpoints. */
+export async function askEach<Path extends PathOf<"GET">>(
+  remote: Remote,
+  path: Existing<"GET", Path>,
+  extras: RequestOptions = {},
+): Promise<{ served: ServedResponse<ResponseOf<"GET", Path>>[]; failures: RequestFailed[] }> {
+  const results = await Promise.all(
+    remote.options.endpoints.map((endpoint) =>
+      sendRequest<"GET", Path>(remote, {
+        method: "GET",
+        path,
+        ...extras,
+        client: remote.clientOf(endpoint),
+      }).catch(keepFailure),
+    ),
+  );
+  return {
+    served: results.flatMap((result) => (result instanceof RequestFailed ? [] : [result])),
+    failures: results.filter((result) => result instanceof RequestFailed),
+  };
+}
+
+/** A `catch` handler that returns a {@link RequestFailed}, and throws any other error. */
+export function keepFailure(error: unknown): RequestFailed {
+  if (error instanceof RequestFailed) return error;
+  throw error;
+}
+
+/** Whether an error, or its cause, is a request that no member can serve at present. */
+export const isTemporary = (error: unknown): error is Failure =>
+  error instanceof RequestFailed ? error.isTemporary : error instanceof Failure && isTemporary(error.cause);
+
+/** A `catch` handler for a request that the command can do without. */
+export const ignoreFailure = (error: unknown): undefined => void keepFailure(error);
+
+/** Merges lines of the form "endpoint: cause" that have the same cause. */
+export function groupedByCause(lines: readonly string[]): string[] {
+  const causeOf = (line: string): string => line.slice(line.indexOf(": "));
+  return [...Map.groupBy(lines, causeOf)].map(
+    ([cause, group]) => group.map((line) => line.slice(0, -cause.length)).join(", ") + cause,
+  );
+}
+
+/** One message for requests that each went to a single endpoint. */
+export function summaryOf(failures: readonly Error[]): string {
+  return joinSentences(...groupedByCause(failures.map(({ message }) => message)));
+}
+
+function failureText(request: AnyRequest, attempts: readonly Attempt[]): string {
+  const { checkWith, isRepeatable } = request;
+  const lines = groupedByCause(attempts.map(({ endpoint, reason }) => `${endpoint}: ${reason}`));
+  const advice = isRepeatable
+    ? "; it is safe to run the command again"
+    : checkWith && `; check with ${checkWith}`;
+  if (mayHaveApplied(request, attempts)) lines.push(`The change may have been applied${advice ?? ""}.`);
+  return safe(joinSentences(...lines));
 }
 
 /** Whether the caller gets the response: a success, or one of the problems that it handles itself. */
-function isExpected(response: RestResponse<unknown>, request: AnyRequest, mayBeApplied: boolean): boolean {
-  const { status, body, problem } = response;
-  if (status === 204 || body !== undefined) return true;
+function isExpected(
+  response: RestResponse<object>,
+  request: AnyRequest,
+  earlier: readonly Attempt[],
+): boolean {
+  const { status, body, problem, pieces } = response;
+  if (status < 300 && request.requiredField !== undefined) return request.requiredField in (body ?? {});
+  if (status === 204 || (body ?? pieces) !== undefined) return true;
   if (request.allowsCompacted && problem?.type === "urn:keelson:problem:compacted") return true;
-  const isMissing = status === 404 && !isUnknownToMember(response);
+  const isMissing = status === 404 && !lacksOperation(response);
   // The resource may be missing only because an earlier attempt has removed it.
-  return isMissing && request.allowsMissing === true && !mayBeApplied;
+  return isMissing && request.allowsMissing === true && !mayHaveApplied(request, earlier);
 }
 
-function mayHaveApplied(request: AnyRequest, failures: readonly FailedAttempt[]): boolean {
+function mayHaveApplied(request: AnyRequest, attempts: readonly Attempt[]): boolean {
   const { method, isReadOnly = method === "GET" } = request;
-  return !isReadOnly && failures.some(({ hasUnknownOutcome }) => hasUnknownOutcome);
+  return !isReadOnly && attempts.some(({ hasUnknownOutcome }) => hasUnknownOutcome);
 }
 
-/** PUT and DELETE have the same effect when they are repeated. A POST does not. */
-function couldApplyTwice(request: AnyRequest, failures: readonly FailedAttempt[]): boolean {
-  return request.method === "POST" && mayHaveApplied(request, failures);
+function couldApplyTwice(request: AnyRequest, attempts: readonly Attempt[]): boolean {
+  return request.method === "POST" && !request.isRepeatable && mayHaveApplied(request, attempts);
 }
 
-function unknownOutcomeText({ checkWith }: AnyRequest): string {
-  return `The change may have been applied${checkWith ? `; check with ${checkWith}` : ""}.`;
+/** A member without a leader lets requests time out, which says nothing about the cause. */
+async function withLostQuorum(client: RestClient, attempt: Attempt): Promise<Attempt> {
+  if (!attempt.isTimeout || (await client.health()) !== "no-leader") return attempt;
+  const cause = "The member has no leader, so the cluster may have lost its quorum; run keelson status.";
+  return { ...attempt, reason: joinSentences(attempt.reason, cause) };
 }
 
-function refusedAttempt(response: RestResponse<unknown>, request: AnyRequest): FailedAttempt {
-  const { status, problem } = response;
-  const isUnsupported = isUnknownToMember(response);
-  return {
-    reason: isUnsupported
-      ? `this command requires Keelson ${request.since ?? "0.3.0"} or later.`
-      : reasonOf(response, request),
-    hasUnknownOutcome: problem?.outcome === "unknown" || isGatewayError(response),
-    isTemporary: status === 503 || status === 504,
-    // Another member may run a newer release. Other refusals are not repeated, because each wrong password counts
-    // towards the login throttle.
-    isFinal: status < 500 && !isUnsupported,
-  };
-}
-
-function unansweredAttempt(error: RestUnreachable): FailedAttempt {
-  const isDownOrBusy = /^(?:ECONNREFUSED|ETIMEDOUT)$/.test(Object(error.cause).code);
-  return {
-    reason: `${error.wasAborted ? "no response within --command-timeout" : error.reason}.`,
-    hasUnknownOutcome: error.mayHaveArrived,
-    isTemporary: error.wasAborted || isDownOrBusy,
-    isFinal: false,
-  };
-}
-
-/** Whether the member runs a release that lacks the operation, or a field of the request. */
-function isUnknownToMember({ status, problem }: RestResponse<unknown>): boolean {
-  if (status === 405 || (status === 404 && !problem?.type)) return true;
-  const detail = String(problem?.detail);
-  // Older members use the same problem types as for a missing resource and an invalid body.
-  return status === 404
-    ? ["API path not found.", "This is no path of the API."].includes(detail)
-    : status === 400 && /^The body at \S+: Unexpected property\.$/.test(detail);
-}
-
-/** A proxy that has lost its connection to the member cannot know whether the request was applied. */
-function isGatewayError({ status, problem }: RestResponse<unknown>): boolean {
-  return status >= 500 && !String(problem?.type).startsWith("urn:keelson:");
-}
-
-function reasonOf(response: RestResponse<unknown>, { showsFix }: AnyRequest): string {
-  if (isGatewayError(response)) return `HTTP ${response.status}, probably from a proxy or load balancer.`;
-  const { detail, fix } = response.problem ?? {};
-  const isDenied = response.status === 403 || loginAdviceOf(response) !== undefined;
-  if (typeof detail !== "string" || isDenied) return refusalOf(response);
-  if (showsFix && typeof fix === "string" && [400, 413].includes(response.status))
-    return joinSentences(detail, fix);
-  return detail;
+/** Adds the cause to the problem of a waiting member, if that is available. */
+async function withCause(
+  remote: Remote,
+  client: RestClient,
+  response: RestResponse<object>,
+): Promise<RestResponse<object>> {
+  if (!String(response.problem?.detail).startsWith(notServingText)) return response;
+  const detail = await remote.causeAt(client).catch(messageOf);
+  return detail === undefined ? response : { ...response, problem: { ...response.problem, detail } };
 }

@@ -7,11 +7,12 @@ import { readSecretFile } from "../transport/peer/cluster-secret";
 import { causeHeader, sealCause } from "../transport/peer/sealed-cause";
 import { Remote } from "./inspect/remote";
 import { askSafeToStop } from "./inspect/safe-to-stop";
+import { survey } from "./inspect/survey";
 import { ManagedClient } from "./managed/client";
 import { sendRequest } from "./rest-request";
 
 test.each<[string, (remote: Remote) => Promise<unknown>]>([
-  ["status", (remote) => remote.survey()],
+  ["status", (remote) => survey(remote)],
   ["status --safe-to-stop", async (remote) => (await askSafeToStop(remote, "m1")).message],
   ["managed status", (remote) => new ManagedClient(remote).read()],
   ["backup status", (remote) => sendRequest(remote, { method: "GET", path: "/backups/status" })],
@@ -33,7 +34,7 @@ test.each<[string, (remote: Remote) => Promise<unknown>]>([
     },
   });
   const shown = (secretFile?: string) =>
-    run(new Remote({ endpoints: [server.url.origin] }, 5_000, true, secretFile)).catch(messageOf);
+    run(new Remote({ endpoints: [server.url.origin] }, 5_000, true, { secretFile })).catch(messageOf);
   expect(await shown(path)).toEndWith(`${notServingText}the vault is sealed`);
   expect(await shown()).toEndWith(`${notServingText}waiting`);
 });

@@ -2,9 +2,11 @@
 import { expect, test } from "bun:test";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { fixtureLogin } from "../fixtures/exchange";
+import { FolderCluster } from "../fixtures/folder-cluster";
+import { applyFlag } from "../fixtures/scenarios/replaced-password";
 import { Cluster } from "../tools/cluster";
 import { manualBlock } from "../tools/manual";
-import { ensureReleased } from "../tools/released";
 import { untilCondition } from "../tools/conditions";
 import { RestoreClient } from "../tools/restores";
 import { freePorts, keelsonCommand, scratchDir, startKeelson } from "../tools/server";
@@ -45,6 +47,8 @@ async function keelson(cwd: string, words: readonly string[], input = "") {
   expect(out + error).not.toContain("s3cret");
   return { out, error, code };
 }
+
+const asRootHeaders = { authorization: `Basic ${btoa("root:s3cret-one")}` };
 
 /** The HTTP status of a write. */
 async function put(url: string, login?: string): Promise<number> {
@@ -122,20 +126,19 @@ test("a new cluster answers no client before its file is applied, and restarts w
   const [first, second, third] = cluster.members;
   const metricsUrl = `http://127.0.0.1:${(await freePorts(1))[0]}`;
   try {
-    await Promise.all([first!.launch({ flags: [`--listen-metrics-urls=${metricsUrl}`] }), second!.launch()]);
+    await first!.launch({ flags: [`--listen-metrics-urls=${metricsUrl}`] });
     const hasLogged = (text: string) =>
       existsSync(first!.logFile) && readFileSync(first!.logFile, "utf8").includes(text);
+    const readiness = () => fetch(`${metricsUrl}/readyz`).then((response) => response.text(), String);
     await until(
       "the reason for waiting",
-      () => hasLogged("all members must have connected at least once"),
+      async () => (await readiness()).includes("--apply-file has not been applied yet"),
       60_000,
     );
-    expect(await (await fetch(`${metricsUrl}/readyz`)).text()).toContain(
-      "--apply-file has not been applied yet",
-    );
     const early = put(first!.clientUrl);
-    await third!.launch();
+    await second!.launch();
     expect(await early).toBe(401);
+    await third!.launch();
     await cluster.ready();
     expect(await put(third!.clientUrl, "web:s3cret-web")).toBe(201);
     const headers = { authorization: `Basic ${btoa("web:s3cret-web")}` };
@@ -146,12 +149,7 @@ test("a new cluster answers no client before its file is applied, and restarts w
     await cluster.stop();
     expect(hasLogged("s3cret")).toBe(false);
     rmSync(first!.logFile);
-    await first!.launch();
-    await until(
-      "the start without a leader",
-      () => hasLogged("serving clients before the setup file is applied"),
-      60_000,
-    );
+    await (await first!.launch()).ready(60_000, "serving");
     expect(await put(first!.clientUrl)).toBe(401);
     expect(await read("?serializable=true")).toBe("1");
     expect(hasLogged("s3cret")).toBe(false);
@@ -174,33 +172,20 @@ test("an invalid file stops the start before any data is written", async () => {
 });
 
 test("a password that was replaced under 0.4.0 stays replaced after the upgrade and an edit", async () => {
-  const directory = newSetup();
-  const path = join(directory, "apply.yaml");
-  const options = {
-    dataDir: join(directory, "data"),
-    flags: [`--apply-file=${path}`, "--bcrypt-cost=4"],
-    env,
-  };
-  const headers = { authorization: `Basic ${btoa("root:s3cret-one")}` };
-  let server = await startKeelson({ ...options, executable: ensureReleased("0.4.0") });
-  try {
-    await new RestoreClient(server.url, headers).send("PUT", "/users/web/password", { password: "replaced" });
-    await server.stop();
-    server = await startKeelson(options);
-    await untilCondition(server.url, "setup-access", "verified", headers);
-    await server.stop();
-    writeFileSync(path, `${readFileSync(path, "utf8")}\nissuers: []`);
-    server = await startKeelson(options);
-    await until("the edit is applied", () => server.log().includes('replaced passwords: user \\"web\\"'));
-    for (const [password, status] of [
-      ["s3cret-web", 401],
-      ["replaced", 200],
-    ] as const) {
-      const client = new RestoreClient(server.url, { authorization: `Basic ${btoa(`web:${password}`)}` });
-      expect((await client.send("GET", "/members")).status).toBe(status);
-    }
-  } finally {
-    await server.kill();
+  await using cluster = FolderCluster.unpack("scenarios/replaced-password");
+  const upgraded = await cluster.start("m1", [applyFlag]);
+  await untilCondition(upgraded.url, "setup-access", "verified", fixtureLogin("root"));
+  await upgraded.stop();
+  cluster.write("apply.yaml", `${cluster.read("apply.yaml")}\nissuers: []`);
+  const server = await cluster.start("m1", [applyFlag]);
+  await untilCondition(server.url, "setup-file", 'the password of user "web"', fixtureLogin("root"));
+  expect(server.log()).toContain("applied the setup file");
+  for (const [password, status] of [
+    ["web-password", 401],
+    ["replaced", 200],
+  ] as const) {
+    const client = new RestoreClient(server.url, { authorization: `Basic ${btoa(`web:${password}`)}` });
+    expect((await client.send("GET", "/members")).status).toBe(status);
   }
 });
 
@@ -256,33 +241,35 @@ test("a file that cannot be applied is reported everywhere, but fails no probe",
   expect(error).toContain('user "wbe" is not in "users"');
 });
 
-test("an issuer that was deleted from the file is reported, with the command that removes it", async () => {
+test("an issuer that was deleted from the file is removed", async () => {
   await using member = await restartedAfter(() => "");
-  for (const command of ["status", "doctor"])
-    expect(await member.asRoot([command])).toMatch(
-      /still in effect: issuer "corp".*echo 'issuers: \[\]' \| keelson apply --prune -f -/,
-    );
-  await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
-  await until("the report ends", async () => !(await member.asRoot(["status"])).includes("still in effect"));
+  await untilCondition(member.url, "setup-access", "verified", asRootHeaders);
+  expect(await member.asRoot(["apply", "--prune", "--dry-run", "-f", "-"], "issuers: []")).toContain(
+    "No changes.",
+  );
 });
 
 test.each([
-  ["rule", (issuers) => issuers.replace("group: admins", "group: others"), 'not applied: issuer "corp"'],
-  ["issuer", () => "", 'still in effect: issuer "corp"'],
-] as [string, (issuers: string) => string, string][])(
+  ["rule", (issuers) => issuers.replace("admins", "others"), /differs from the setup file: issuer "corp"/],
+  ["issuer", () => "", /still in effect: issuer "corp".*echo 'issuers: \[\]' \| keelson apply --prune -f -/],
+] as [string, (issuers: string) => string, RegExp][])(
   "a removed %s that a restore brings back is reported",
   async (what, edit, report) => {
     await using member = await restartedAfter(edit);
-    if (what === "issuer") await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
-    expect(await member.asRoot(["status"])).not.toContain(report);
-    const api = new RestoreClient(member.url, { authorization: `Basic ${btoa("root:s3cret-one")}` });
+    const isReported = async (command = "status") => report.test(await member.asRoot([command]));
+    expect(await isReported()).toBe(false);
+    const api = new RestoreClient(member.url, asRootHeaders);
     const preview = await api.open(Bun.file(join(member.directory, "before.db")));
     await api.run(`${preview}/restore`, { withUsers: true });
-    await until("it is reported", async () => (await member.asRoot(["status"])).includes(report));
+    await until("it is reported", isReported);
+    expect(await isReported("doctor")).toBe(true);
+    if (what === "issuer") await member.asRoot(["apply", "--prune", "-f", "-"], "issuers: []");
+    else await member.asRoot(["apply", "-f", "apply.yaml"]);
+    await until("the report ends", async () => !(await isReported()));
   },
 );
 
-test("status and dry run show a removal that will make an edit wait, until keelson apply", async () => {
+test("the status names a role whose edit is not applied after a revocation, until keelson apply", async () => {
   const directory = newSetup();
   const path = join(directory, "apply.yaml");
   const write = (...prefixes: string[]) => {
@@ -293,6 +280,7 @@ test("status and dry run show a removal that will make an edit wait, until keels
   write("a/", "b/");
   let server = await startKeelson(options);
   const run = (...words: string[]) => keelson(directory, [...words, `--endpoints=${server.url}`]);
+  const granted = async () => (await run("ctl", "role", "get", "web")).out.match(/(?<=prefix )\w\//g);
   const restartWith = async (...prefixes: string[]) => {
     await server.stop();
     write(...prefixes);
@@ -301,18 +289,18 @@ test("status and dry run show a removal that will make an edit wait, until keels
   try {
     await untilCondition(server.url, "setup-access", "verified");
     await run("ctl", "role", "revoke-permission", "web", "b/", "--prefix");
-    await restartWith("a/");
-    await untilCondition(server.url, "setup-file", "failed: An edit of the setup file may wait");
-    expect(await run("apply", "-f", path, "--dry-run")).toMatchObject({
-      code: 0,
-      out: "No changes.\n",
-      error: expect.stringMatching(/warning: .* role "web", .* without --dry-run/),
-    });
+    await restartWith("a/", "b/", "c/");
+    await untilCondition(
+      server.url,
+      "setup-file",
+      'failed: The cluster differs from the setup file: role "web"',
+    );
+    expect(await granted()).toEqual(["a/"]);
     expect(await run("apply", "-f", path)).toMatchObject({ code: 0, error: "" });
     await untilCondition(server.url, "setup-file", "verified");
-    await restartWith("a/", "c/");
+    await restartWith("a/", "d/");
     await untilCondition(server.url, "setup-file", "verified");
-    expect((await run("ctl", "role", "get", "web")).out).toContain("prefix c/");
+    expect(await granted()).toEqual(["a/", "d/"]);
   } finally {
     await server.kill();
   }

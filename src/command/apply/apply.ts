@@ -55,7 +55,7 @@ export const applyCommand = command({
     const setup = await readInput(flags.file, environment, warn);
     for (const warning of setupWarnings(setup)) warn(warning);
     const request = { setup, dryRun: flags.dryRun === true, prune: flags.prune === true };
-    const result = await sendSetup(request, flags, environment, say);
+    const result = await sendSetup(request, flags, say);
     for (const warning of result.warnings ?? []) warn(warning);
     if (flags.writeOut === "json") print(`${printableJson(result)}\n`);
     else print(`${diffLines(result).join("\n")}\n`);

@@ -17,7 +17,12 @@ import { printResult, printTable, timeOf } from "../result";
 type Entry = AuditPageJson["entries"][number];
 
 const limitDefault = 100;
-const styles: Readonly<Record<string, Style>> = { refused: "red", unknown: "yellow" };
+const styles: Readonly<Record<string, Style>> = {
+  refused: "red",
+  failed: "red",
+  unknown: "yellow",
+  canceled: "yellow",
+};
 
 const isoTime = (timeMs: number | undefined) =>
   timeMs === undefined ? undefined : new Date(timeMs).toISOString();
@@ -43,9 +48,11 @@ async function fetchEntries(
   return { entries: entries.slice(0, limit), more: entries.length > limit, unreachable: [...unreachable] };
 }
 
-function actionOf({ action, detail, error, count }: Entry): string {
+function actionOf({ action, detail, job, error, count }: Entry): string {
   const notes = [error, count === undefined ? undefined : `repeated ${plural(count, "time")}`];
-  return [action, detail, ...notes.map((note) => note && `(${note})`)].filter(Boolean).join(" ");
+  return [action, detail, job && `job=${job}`, ...notes.map((note) => note && `(${note})`)]
+    .filter(Boolean)
+    .join(" ");
 }
 
 function printEntries(entries: readonly Entry[]): void {

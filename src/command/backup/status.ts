@@ -1,7 +1,5 @@
 /** `keelson backup status`: reports whether every destination has a recent backup that can be restored. */
 import { backupStateOf, lossText } from "../../backup/backup-state";
-import { archiveAgeLimitMs } from "../../backup/recovery-point";
-import { parseDurationMs } from "../../base/text/duration";
 import { countOf } from "../../base/text/format";
 import { boolean } from "../../config/flag-types";
 import type { BackupStatusJson } from "../../rest/operations/backups";
@@ -46,7 +44,6 @@ export const statusCommand = command({
       });
       status = await whileWaiting("Checking the destinations", checking);
     }
-    status = withArchiveAges(status, Date.now());
     const doubt = doubtOf(status);
     const { schedule, recipients, destinations } = status;
     const ok =
@@ -65,26 +62,8 @@ export const statusCommand = command({
   },
 });
 
-/** Members of release 0.5.0 or earlier report how far the log is archived, but do not judge it. */
-export function withArchiveAges(status: BackupStatusJson, nowMs: number): BackupStatusJson {
-  const intervalMs = parseDurationMs(status.schedule?.logInterval ?? "off");
-  if (intervalMs === undefined) return status;
-  const destinations = status.destinations.map((one): Destination => {
-    const { newest, archivedUntil, recoveryPointAgeMs, unconfirmed, unrestorable } = one;
-    if (newest === undefined || recoveryPointAgeMs !== undefined || unconfirmed || unrestorable) return one;
-    const ageMs = nowMs - Math.max(Date.parse(newest.takenAt), Date.parse(archivedUntil ?? newest.takenAt));
-    if (ageMs <= archiveAgeLimitMs(intervalMs)) return one;
-    // A new leader reports no time until its first upload has ended.
-    if (archivedUntil === undefined) return { ...one, unconfirmed: true };
-    return { ...one, overdue: true, recoveryPointAgeMs: ageMs };
-  });
-  return { ...status, overdue: status.overdue || destinations.some((one) => one.overdue), destinations };
-}
-
 /** Returns a warning if the status may be incomplete or stale. */
-function doubtOf({ stale, checked, destinations }: BackupStatusJson): string | undefined {
-  if (destinations.some(({ unrestorable }) => unrestorable === undefined))
-    return "this member runs a release before 0.3.0, which does not check that the backups still exist";
+function doubtOf({ stale, checked }: BackupStatusJson): string | undefined {
   if (stale === true) return "the member cannot reach the leader, so the status may be stale";
   return checked === false
     ? "the check of the destinations did not finish; pass --no-check to use the last periodic check"

@@ -17,7 +17,7 @@ import { printLines } from "../framework/output";
 import { writeOutFlag } from "../framework/report";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { getBody, NotServed, sendRequest } from "../rest-request";
+import { getBody, isTemporary, sendRequest } from "../rest-request";
 import { stableCaBundle } from "./ca-bundle";
 import { clientName, folderPath } from "./certs";
 import { keyMode, type Output, write } from "./files";
@@ -130,7 +130,7 @@ async function clientUrlsOf(remote: Remote, say: (line: string) => void): Promis
       // A member that has just started may not have published its URL yet. One that is down may never do so.
       if (!urls.includes(undefined) || attempt >= 8) return urls.filter((url) => url !== undefined);
     } catch (error) {
-      if (!(error instanceof NotServed) || performance.now() > deadlineMs) throw error;
+      if (!isTemporary(error) || performance.now() > deadlineMs) throw error;
       if (attempt === 0) say(`waiting for the cluster: ${error.message}`);
     }
     await Bun.sleep(retryMs);

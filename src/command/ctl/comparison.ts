@@ -9,7 +9,7 @@ import { base64Of, bytesOf } from "../framework/byte-text";
 import { bytesIn } from "../json-bytes";
 import { badArguments } from "./failure";
 import { type Point, pointAt } from "./history-point";
-import { getIfServed, getJson, restClientOf } from "./rest";
+import { getJson, requestIfServed } from "./rest";
 import type { Session } from "./session";
 
 const reportedKeys = 16;
@@ -72,14 +72,13 @@ export async function* keysOfMoment(
   { name, isPrefix }: Scope,
   moment: string,
 ): AsyncGenerator<Pair> {
-  const rest = await restClientOf(session);
   const prefix = bytesOf(name);
   const path =
     `/moments/${encodeURIComponent(moment)}/keys?prefix64=${prefix.toString("base64url")}&limit=${isPrefix ? 1000 : 1}` as const;
   let cursor: string | undefined = "";
   while (cursor !== undefined) {
     const page: MomentKeysJson = await getJson(
-      rest,
+      session,
       cursor === "" ? path : `${path}&cursor=${cursor}`,
       "--rev",
     );
@@ -133,7 +132,8 @@ async function askMember(
   const isReversed = to.revision < from.revision;
   const [earlier, later] = isReversed ? [to.revision, from.revision] : [from.revision, to.revision];
   const keys = `prefix64=${base64Of(name)}&start64=${Buffer.from(start).toString("base64url")}`;
-  const page = await getIfServed(session, `/keys/diff?from=${earlier}&to=${later}&limit=${limit}&${keys}`);
+  const path = `/keys/diff?from=${earlier}&to=${later}&limit=${limit}&${keys}` as const;
+  const page = await requestIfServed(session, { method: "GET", path });
   if (page?.changes === undefined) return undefined;
   const changes = page.changes.map((json) => {
     const [old, now] = [json.before, json.after].map((side) => side && create(KeyValueSchema, pairOf(side)));

@@ -18,11 +18,10 @@ import { RemoteStore } from "../remote-store";
 import { type Pair, rangeOf } from "./comparison";
 import { badArguments, errorText } from "./failure";
 import { notBoth } from "./keys";
-import { restClientOf } from "./rest";
+import { requestIfServed } from "./rest";
 import { matcherOf } from "./search";
 import type { Session } from "./session";
 import { applyAll, checkProtection, requireComplete, showDryRun, writesAmong } from "./steps";
-import { requestOperation } from "../rest-operations";
 
 type Verb = "copy" | "rename";
 
@@ -55,7 +54,7 @@ async function writesOf(
 /** Throws if a quota would stop the writes halfway. They proceed if the server, such as etcd, gives no forecast. */
 async function checkQuotas(session: Session, verb: Verb, from: string, to: string): Promise<void> {
   const { line } = session;
-  const request = requestOperation(await restClientOf(session), "POST", `/keys/${verb}`, {
+  const body = {
     [line.isOn("prefix") ? "prefix64" : "key64"]: base64Of(from),
     to64: base64Of(to),
     search: line.given("find"),
@@ -63,8 +62,8 @@ async function checkQuotas(session: Session, verb: Verb, from: string, to: strin
     caseSensitive: line.isOn("case-sensitive"),
     overwrite: line.isOn("overwrite"),
     dryRun: true,
-  });
-  const forecast = (await request.catch(() => undefined))?.body;
+  };
+  const forecast = await requestIfServed(session, { method: "POST", path: `/keys/${verb}`, body });
   if (forecast !== undefined && "rejection" in forecast) throw new Error(forecast.rejection);
 }
 

@@ -1,11 +1,10 @@
 /** Resolves a time or a moment's name to a revision. That requires Keelson's REST API; etcd has only revisions. */
 import { parseHistoryPoint, pointHint } from "../../base/domain/history-point";
-import { Failure } from "../framework/failure";
 import { complain } from "../framework/output";
 import { describePoint, revisionPath } from "../history-point";
 import { safe } from "../inspect/screen";
-import { badArguments, exit } from "./failure";
-import { requestJson, restClientOf, type RestSession } from "./rest";
+import { badArguments } from "./failure";
+import { connect, requestJson, type RestSession } from "./rest";
 
 export interface Point {
   readonly revision: bigint;
@@ -23,14 +22,9 @@ export async function pointAt(session: RestSession, text: string, source: string
   if (point === undefined || text.trim() === "")
     throw badArguments(`${source}: ${JSON.stringify(text)} is not ${pointHint}`);
   if (point.kind === "revision") return { revision: BigInt(point.revision) };
-  const unsupported = "times and moment names require Keelson 0.3.0 or later; specify a revision number";
-  const body = await requestJson(
-    await restClientOf(session),
-    { method: "GET", path: revisionPath(text) },
-    source,
-    unsupported,
-  );
-  if (!/^\d+$/.test(body.revision)) throw new Failure(exit.error, `${source}: ${unsupported}`);
+  await connect(session);
+  const request = { method: "GET", path: revisionPath(text), requiredField: "revision" } as const;
+  const body = await requestJson(session, request, source, "Specify a revision number.");
   complain(safe(`Using ${describePoint(body)}.`));
   return { revision: BigInt(body.revision), moment: body.compacted ? body.moment : undefined };
 }

@@ -1,7 +1,6 @@
 /** The `history` command. It lists the versions of a key that have not been compacted yet. */
 import { withSubject } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
-import type { RestClient } from "../../client/rest-client";
 import { cancelReasonOf, eventType, Watcher } from "../../client/watcher";
 import { isKubernetes } from "../../values/kubernetes/object";
 import { bytesOf } from "../framework/byte-text";
@@ -10,10 +9,9 @@ import { complain, isTerminal, paint, printLines } from "../framework/output";
 import { safe } from "../inspect/screen";
 import { bytesIn } from "../json-bytes";
 import { yamlOf } from "./kubernetes";
-import { restClientOf } from "./rest";
+import { requestIfServed } from "./rest";
 import type { Session } from "./session";
 import { decodesObjects, differenceLines } from "./value-diff";
-import { requestOperation } from "../rest-operations";
 import type { WriterJson } from "../../rest/operations/history";
 
 const pageVersions = 1000;
@@ -34,17 +32,21 @@ interface Bounds {
 }
 
 /**
- * Reads the history from Keelson's REST API, which also tells who wrote each version and when. Throws if the server has
- * no such API.
+ * Reads the history from Keelson's REST API, which also tells who wrote each version and when. Resolves with undefined
+ * if the server has no such API.
  */
-async function askRest(rest: RestClient, key: Buffer, { limit, until }: Bounds): Promise<Version[]> {
+async function askRest(
+  session: Session,
+  key: Buffer,
+  { limit, until }: Bounds,
+): Promise<Version[] | undefined> {
   const versions: Version[] = [];
   let before = until === undefined ? undefined : String(until + 1n);
   do {
     const path =
       `/history64/${key.toString("base64url")}?limit=${Math.min(limit - versions.length, pageVersions)}${before === undefined ? "" : `&before=${before}`}` as const;
-    const { status, body: page } = await requestOperation(rest, "GET", path);
-    if (page === undefined) throw new Error(`HTTP status ${status}`);
+    const page = await requestIfServed(session, { method: "GET", path, requiredField: "versions" });
+    if (page === undefined) return undefined;
     for (const { modRevision, type, time, writer, ...json } of page.versions) {
       versions.push({
         revision: BigInt(modRevision),
@@ -135,9 +137,7 @@ export async function history(session: Session): Promise<void> {
   // This read finds a reachable endpoint for `askRest`. It also makes `history` fail with the same errors as `get`,
   // such as "permission denied".
   await session.call("range", { key, countOnly: true });
-  const versions = await askRest(await restClientOf(session), key, bounds).catch(() =>
-    replay(session, key, bounds),
-  );
+  const versions = (await askRest(session, key, bounds)) ?? (await replay(session, key, bounds));
   if (versions.length === 0) complain(noVersionsHint(key, bounds));
   const isForPerson = decodesObjects(session) && session.line.given("write-out") === undefined;
   if (isForPerson && versions.some(({ value }) => value !== undefined && isKubernetes(value)))

@@ -3,7 +3,7 @@ import { countOf, secondsText } from "../../base/text/format";
 import type { LockListJson } from "../../rest/operations/lock-list";
 import { complain } from "../framework/output";
 import { bytesIn } from "../json-bytes";
-import { getJson, restOnlyClientOf } from "./rest";
+import { getJson } from "./rest";
 import type { Session } from "./session";
 import type { WithQuery } from "../rest-operations";
 
@@ -12,13 +12,12 @@ const pageLeases = 1000;
 export async function leaseDetails(session: Session): Promise<void> {
   const { line } = session;
   session.requireFormat("simple", "table", "json");
-  const rest = await restOnlyClientOf(session);
   const query = new URLSearchParams({ limit: String(Number(line.number("limit")) || pageLeases) });
   if (line.text("find") !== "") query.set("search", line.text("find"));
   if (line.text("sort") !== "") query.set("sort", line.text("sort"));
   if (line.isOn("descending")) query.set("order", "desc");
   // One request only: the order changes while leases are renewed, so pages could skip or repeat leases.
-  const list = await getJson(rest, `/leases?${query}`, "lease list");
+  const list = await getJson(session, `/leases?${query}`, "lease list");
   const rows = list.leases.map(({ id, remaining, grantedTtl, keys, moreKeys }) => [
     id,
     secondsText(Number(remaining)),
@@ -36,10 +35,9 @@ export async function leaseDetails(session: Session): Promise<void> {
 export async function listLocks(session: Session): Promise<void> {
   session.exactly(0, "lock --list does not accept arguments");
   session.requireFormat("simple", "table", "json");
-  const rest = await restOnlyClientOf(session);
   const locks: LockListJson["locks"] = [];
   for (let path: WithQuery<"/locks"> | undefined = "/locks"; path !== undefined;) {
-    const page: LockListJson = await getJson(rest, path, "--list");
+    const page: LockListJson = await getJson(session, path, "--list");
     locks.push(...page.locks);
     path = page.cursor === undefined ? undefined : `/locks?cursor=${page.cursor}`;
   }

@@ -59,9 +59,10 @@ async function runWhileHeld(
 ): Promise<void> {
   const { lost } = holding;
   let pid = 0;
-  const exited = runChild(command, variables, (started) => (pid = started));
   // Like SIGINT and SIGTERM, these must not end this process before the command, which would then run without the lock.
+  // So they are caught before the command starts.
   for (const name of ["SIGHUP", "SIGQUIT"]) process.on(name, () => {});
+  const exited = runChild(command, variables, (started) => (pid = started));
   await Promise.race([exited, once(lost, "abort")]);
   if (!lost.aborted) return;
   const left = await stopProcessTree(pid, `ETCD_LOCK_KEY=${variables.ETCD_LOCK_KEY}`, holding.graceMs);

@@ -10,7 +10,7 @@ import { isTerminal } from "../framework/output";
 import { withProgress } from "../framework/progress";
 import { keysOfMoment, type Pair, pairOf } from "./comparison";
 import { badArguments } from "./failure";
-import { getIfServed } from "./rest";
+import { requestIfServed } from "./rest";
 import { type Matcher, matcherOf } from "./search";
 import type { Session } from "./session";
 
@@ -139,7 +139,7 @@ async function sortedByMember(
     values: line.isOn("values"),
     caseSensitive: line.isOn("case-sensitive"),
   });
-  const page = await getIfServed(session, `/keys/search?${query}`);
+  const page = await requestIfServed(session, { method: "GET", path: `/keys/search?${query}` });
   if (page?.keys === undefined) return undefined;
   // A search omits the keys that the user may not read, whereas this command must fail.
   await session.call("range", { key: startOf(prefix), rangeEnd: prefixRangeEnd(prefix), countOnly: true });

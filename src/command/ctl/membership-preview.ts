@@ -2,7 +2,8 @@
 import type { MembershipPreviewJson } from "../../rest/operations/cluster";
 import { Failure } from "../framework/failure";
 import { exit } from "./failure";
-import { getJson, type JsonRequest, requestJson, restOnlyClientOf } from "./rest";
+import type { RestRequest } from "../rest-request";
+import { getJson, requestJson } from "./rest";
 import type { Session } from "./session";
 import { safe } from "../inspect/screen";
 
@@ -17,8 +18,8 @@ const figures: Readonly<Record<string, (quorum: Quorum) => number | string>> = {
 
 /** A request that changes the membership. */
 export type MembershipRequest =
-  | JsonRequest<"POST", "/members" | `/members/${string}/${"promote" | "lead"}`>
-  | JsonRequest<"PUT" | "DELETE", `/members/${string}`>;
+  | RestRequest<"POST", "/members" | `/members/${string}/${"promote" | "lead"}`>
+  | RestRequest<"PUT" | "DELETE", `/members/${string}`>;
 
 /** Prints the preview of the request that `requestOf` returns. Fails if the change would be rejected. */
 export async function previewMembership(
@@ -26,13 +27,12 @@ export async function previewMembership(
   requestOf: (members: readonly { readonly ID: bigint; readonly name: string }[]) => MembershipRequest,
 ): Promise<void> {
   session.requireFormat("simple", "json");
-  const rest = await restOnlyClientOf(session);
   // A serializable read, because the preview is also needed when there is no quorum.
-  const { members } = await getJson(rest, "/members?serializable=true", "--dry-run");
+  const { members } = await getJson(session, "/members?serializable=true", "--dry-run");
   const request = requestOf(members.map(({ id, name }) => ({ ID: BigInt(`0x${id}`), name })));
   const preview = (await requestJson(
-    rest,
-    { ...request, path: `${request.path}?dryRun=true` },
+    session,
+    { ...request, path: `${request.path}?dryRun=true`, isReadOnly: true },
     "--dry-run",
   )) as MembershipPreviewJson;
   const { before, after, needed, problems, refusal } = preview;

@@ -1,20 +1,12 @@
-/** Requests to Keelson's REST API, for what etcd's API does not offer. They go to the session's current endpoint. */
-import type { GrpcClient } from "../../client/grpc-client";
+/** Requests to Keelson's REST API, for what etcd's API does not offer. The session's current endpoint is tried first. */
 import { joinSentences } from "../../base/text/sentences";
-import { RestClient, RestUnreachable } from "../../client/rest-client";
-import { authorizationOf } from "../connection-flags";
+import type { GrpcClient } from "../../client/grpc-client";
 import type { CommandLine } from "../framework/command-line";
 import { Failure } from "../framework/failure";
-import { safe } from "../inspect/screen";
+import { Remote } from "../inspect/remote";
+import type { Existing, Method, PathOf, ResponseOf } from "../rest-operations";
+import { ignoreFailure, RequestFailed, type RestRequest, sendRequest } from "../rest-request";
 import { exit } from "./failure";
-import { loginAdviceOf } from "../login-advice";
-import {
-  type Existing,
-  type Method,
-  type PathOf,
-  requestOperation,
-  type ResponseOf,
-} from "../rest-operations";
 
 /** The part of a `Session` that is needed here. */
 export interface RestSession {
@@ -23,90 +15,63 @@ export interface RestSession {
   unconnected(): Promise<GrpcClient>;
 }
 
-export async function restClientOf(session: RestSession): Promise<RestClient> {
-  const client = await session.client();
+const listenerHint = "If the member uses --listen-client-http-urls, only those URLs serve the REST API.";
+
+export async function remoteOf(session: RestSession): Promise<Remote> {
+  const { options, endpoint } = await session.unconnected();
   const timeoutMs = session.line.durationMs("command-timeout");
-  // Every user may list the members. The call finds a reachable endpoint.
-  if (client.endpoint === undefined) await client.call("memberList", {}, { timeoutMs });
-  return restClientAt(session, client, client.endpoint!);
+  const remote = new Remote(options, timeoutMs, true, { hasTimeoutFlag: true, bypassesProxy: true });
+  remote.preferred = endpoint;
+  return remote;
 }
 
-/** For a command that makes no gRPC calls. A single endpoint may then be a listener that serves only HTTP. */
-export async function restOnlyClientOf(session: RestSession): Promise<RestClient> {
-  const client = await session.unconnected();
-  const { endpoints } = client.options;
-  return endpoints.length === 1 ? restClientAt(session, client, endpoints[0]!) : restClientOf(session);
-}
-
-function restClientAt({ line }: RestSession, { options }: GrpcClient, endpoint: string) {
-  return new RestClient(endpoint, {
-    authorization: authorizationOf(options),
-    tls: options.tls,
-    timeoutMs: line.durationMs("command-timeout"),
-    bypassesProxy: true,
-    redirect: "manual",
-  });
-}
-
-export function getJson<Path extends PathOf<"GET">>(
-  rest: RestClient,
-  path: Existing<"GET", Path>,
-  source: string,
-): Promise<ResponseOf<"GET", Path>> {
-  return requestJson(rest, { method: "GET", path }, source);
+/** Logs in and connects over gRPC, so that these steps fail as in any other command. Resolves with the endpoint. */
+export async function connect(session: RestSession): Promise<string> {
+  const client = await session.client();
+  // Every user may list the members.
+  if (client.endpoint === undefined)
+    await client.call("memberList", {}, { timeoutMs: session.line.durationMs("command-timeout") });
+  return client.endpoint!;
 }
 
 /**
- * Calls an operation that is only an optimization. Resolves with undefined if it fails for any reason, as it does with etcd. The
- * caller then uses etcd's API, which reports a real problem in the usual words.
+ * Calls an operation that is only an optimization, at the current endpoint. Resolves with undefined if it fails, as it
+ * does with etcd. The caller then uses etcd's API, which reports a real problem in the usual words.
  */
-export async function getIfServed<Path extends PathOf<"GET">>(
+export async function requestIfServed<Verb extends Method, Path extends PathOf<Verb>>(
   session: RestSession,
-  path: Existing<"GET", Path>,
-): Promise<ResponseOf<"GET", Path> | undefined> {
+  request: RestRequest<Verb, Existing<Verb, Path>>,
+): Promise<ResponseOf<Verb, Path> | undefined> {
+  const remote = await remoteOf(session);
+  const client = remote.clientOf(await connect(session));
+  return (await sendRequest<Verb, Path>(remote, { ...request, client }).catch(ignoreFailure))?.body;
+}
+
+/**
+ * Error messages start with `source`, the flag or argument that caused the request. `alternative` is the advice if the
+ * server has no such operation.
+ */
+export async function requestJson<Verb extends Method, Path extends PathOf<Verb>>(
+  session: RestSession,
+  request: RestRequest<Verb, Existing<Verb, Path>>,
+  source: string,
+  alternative?: string,
+): Promise<ResponseOf<Verb, Path>> {
+  // A failed gRPC login has its own exit code. But a single endpoint may be a listener that serves only HTTP.
+  if ((await session.unconnected()).options.endpoints.length > 1) await session.client();
   try {
-    return (await requestOperation(await restClientOf(session), "GET", path)).body;
+    return (await sendRequest<Verb, Path>(await remoteOf(session), { showsFix: true, ...request })).body!;
   } catch (error) {
-    if (error instanceof RestUnreachable) return undefined;
-    throw error;
+    if (!(error instanceof RequestFailed)) throw error;
+    const advice = error.isUnsupported ? alternative : error.wasDisconnected ? listenerHint : undefined;
+    throw new Failure(exit.error, `${source}: ${joinSentences(error.message, advice)}`);
   }
 }
 
-export interface JsonRequest<Verb extends Method, Path> {
-  readonly method: Verb;
-  readonly path: Path;
-  readonly body?: object | undefined;
-}
-
-/**
- * Error messages start with `source`, the flag or argument that caused the request. `unsupported` is the message to use
- * if the server has no such operation.
- */
-export async function requestJson<Verb extends Method, Path extends PathOf<Verb>>(
-  rest: RestClient,
-  request: JsonRequest<Verb, Existing<Verb, Path>>,
+export function getJson<Path extends PathOf<"GET">>(
+  session: RestSession,
+  path: Existing<"GET", Path>,
   source: string,
-  unsupported = "requires Keelson 0.3.0 or later",
-): Promise<ResponseOf<Verb, Path>> {
-  const { status, body, problem } = await requestOperation(
-    rest,
-    request.method,
-    request.path,
-    request.body,
-  ).catch((error: unknown) => {
-    if (!(error instanceof RestUnreachable) || error.wasAborted || !error.mayHaveArrived) throw error;
-    const hint =
-      "this command requires the REST API; if the member uses --listen-client-http-urls, the API is " +
-      "served only on those URLs";
-    throw new Failure(exit.error, safe(`${source}: ${error.message}; ${hint}`));
-  });
-  if (body !== undefined) return body;
-  const fix = loginAdviceOf({ status, problem }) ?? problem?.fix;
-  const reason =
-    status === 404 || typeof problem?.detail !== "string"
-      ? unsupported
-      : typeof fix === "string"
-        ? joinSentences(problem.detail, fix)
-        : problem.detail;
-  throw new Failure(exit.error, safe(`${source}: ${reason}`));
+): Promise<ResponseOf<"GET", Path>> {
+  return requestJson(session, { method: "GET", path }, source);
 }

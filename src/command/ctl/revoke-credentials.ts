@@ -1,8 +1,8 @@
 /** The command `user revoke-credentials`. etcd's API has no such call, so it uses REST. */
-import { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { badArguments } from "./failure";
+import { remoteOf } from "./rest";
 import type { Session } from "./session";
 
 export async function revokeCredentials(session: Session): Promise<void> {
@@ -14,13 +14,8 @@ export async function revokeCredentials(session: Session): Promise<void> {
       `the user name "${name}" cannot be part of a URL; use the console, or delete the user`,
     );
   session.requireFormat("simple", "json");
-  const remote = new Remote(
-    (await session.unconnected()).options,
-    session.line.durationMs("command-timeout"),
-    true,
-  );
   const path = `/users/${encodeURIComponent(name)}/revoke-credentials` as const;
-  const { body } = await sendRequest(remote, { method: "POST", path, since: "0.5.0" });
+  const { body } = await sendRequest(await remoteOf(session), { method: "POST", path });
   const { remainingAccess, backupText } = body!;
   const lines = [
     `Credentials of user ${name} revoked: login tokens, sessions, open streams, and certificates from the cluster secret`,

@@ -15,7 +15,7 @@ import { newerKeysLines } from "../restore/scope";
 import { changesBetween, pointsOf, rangeOf, type Scope } from "./comparison";
 import { badArguments } from "./failure";
 import type { Point } from "./history-point";
-import { requestJson, restClientOf } from "./rest";
+import { requestJson } from "./rest";
 import type { Session } from "./session";
 import { applyAll, checkProtection, confirmWrites, requireComplete, showDryRun, writesAmong } from "./steps";
 import type { RewriteResultJson } from "../../rest/operations/rewrites";
@@ -47,10 +47,15 @@ export class UndoStore extends RemoteStore {
     const key64 = Buffer.from(key).toString("base64");
     const [from, to] = this.points.map(({ moment, revision }) => moment ?? String(revision));
     const response = await requestJson(
-      await restClientOf(this.session),
-      { method: "POST", path: "/keys/undo", body: { prefix64: key64, keys: [{ key64 }], from, to, dryRun } },
+      this.session,
+      {
+        method: "POST",
+        path: "/keys/undo",
+        body: { prefix64: key64, keys: [{ key64 }], from, to, dryRun },
+        isReadOnly: dryRun,
+      },
       `restoring the large value of ${quote(key)}`,
-      "it exceeds the request limit; increase --max-request-bytes",
+      "The value exceeds the request limit; increase --max-request-bytes.",
     );
     return response as RewriteResultJson;
   }

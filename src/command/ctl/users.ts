@@ -4,10 +4,9 @@ import { inheritedRulesWarning } from "../../service/auth/reused-names";
 import { askPassword, readLine, readRest } from "../framework/input";
 import { printLines } from "../framework/output";
 import { badArguments, exit, failsWith } from "./failure";
-import { restClientOf } from "./rest";
+import { requestIfServed } from "./rest";
 import { showRole } from "./roles";
 import { type Session, warn } from "./session";
-import { requestOperation } from "../rest-operations";
 
 function userOf(session: Session): string {
   return session.exactly(1, `${session.line.path.join(" ")} command requires user name as its argument`)[0];
@@ -40,10 +39,9 @@ export async function add(session: Session): Promise<void> {
   await session.change("userAdd", request, `User ${request.name} created`);
   if (session.isLink) return;
   // The user exists now, so a server without the REST API must not fail the command.
-  const warning = await restClientOf(session)
-    .then((rest) => requestOperation(rest, "GET", `/users/${encodeURIComponent(request.name)}`))
-    .then(({ body }) => inheritedRulesWarning(body?.issuerRules))
-    .catch(() => undefined);
+  const path = `/users/${encodeURIComponent(request.name)}` as const;
+  const user = await requestIfServed(session, { method: "GET", path }).catch(() => undefined);
+  const warning = inheritedRulesWarning(user?.issuerRules);
   if (warning !== undefined) warn(warning);
 }
 

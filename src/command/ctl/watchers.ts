@@ -4,7 +4,7 @@ import { base64Of } from "../framework/byte-text";
 import { complain } from "../framework/output";
 import { safe } from "../inspect/screen";
 import { badArguments } from "./failure";
-import { getJson, restOnlyClientOf } from "./rest";
+import { getJson } from "./rest";
 import { type Session, warn } from "./session";
 
 export async function listWatchers(session: Session): Promise<void> {
@@ -13,7 +13,7 @@ export async function listWatchers(session: Session): Promise<void> {
   if (key === "") throw badArguments(problem);
   session.requireFormat("simple", "table", "json");
   const path = `/watchers64/${base64Of(key)}` as const;
-  const found = await getJson(await restOnlyClientOf(session), path, "--list");
+  const found = await getJson(session, path, "--list");
   const rows = found.clients.map(({ address, user, member, watches }) =>
     [address, user, member, countOf(watches)].map(safe),
   );

@@ -3,7 +3,9 @@ import { StoreError } from "../../base/errors";
 import { hexId } from "../../base/ids";
 import { type CallOptions, type GrpcClient, wasRefused } from "../../client/grpc-client";
 import { renewLease } from "../../client/lease-keeper";
-import { RestClient } from "../../client/rest-client";
+import { base64Of } from "../framework/byte-text";
+import { Remote } from "../inspect/remote";
+import { sendRequest } from "../rest-request";
 import { Watcher } from "../../client/watcher";
 import { prefixRange } from "../ctl/keys";
 import type { DemoCluster } from "./cluster";
@@ -164,18 +166,9 @@ export class Workload {
 
 /** Creates a label, a moment and a protected prefix, and starts a backup of the sample data. */
 async function setUpCluster(url: string): Promise<void> {
-  const rest = new RestClient(url, {
-    authorization: undefined,
-    tls: undefined,
-    timeoutMs: setupTimeoutMs,
-    bypassesProxy: true,
-  });
-  const send = async (method: string, path: string, body?: object): Promise<void> => {
-    const response = await rest.request(method, path, body);
-    if (response.status >= 300) throw new Error(`${method} ${path} failed: ${response.text}`);
-  };
-  await send("PUT", "/label", { name: "demo" });
-  await send("PUT", "/moments/demo-start");
-  await send("PUT", "/protected//registry/minions/");
-  await send("POST", "/backups");
+  const remote = new Remote({ endpoints: [url] }, setupTimeoutMs, true, { bypassesProxy: true });
+  await sendRequest(remote, { method: "PUT", path: "/label", body: { name: "demo" } });
+  await sendRequest(remote, { method: "PUT", path: "/moments/demo-start" });
+  await sendRequest(remote, { method: "PUT", path: `/protected64/${base64Of("/registry/minions/")}` });
+  await sendRequest(remote, { method: "POST", path: "/backups" });
 }

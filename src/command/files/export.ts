@@ -2,9 +2,7 @@
 import { statSync } from "node:fs";
 import { messageOf } from "../../base/errors";
 import { bytesOf, countOf, plural, written } from "../../base/text/format";
-import { parseJsonObject } from "../../base/text/json-object";
 import { exportFormats, importFileBytesMax, importKeysMax } from "../../bulk/files/formats";
-import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean, oneOf } from "../../config/flag-types";
 import { queryTextOf } from "../backup/common";
@@ -18,10 +16,10 @@ import { progressOf, reportFlags } from "../framework/report";
 import { describePoint, historyPoint, revisionPath } from "../history-point";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { getBody, sendRequest } from "../rest-request";
+import { getBody, keepFailure, sendRequest } from "../rest-request";
 import { printResult } from "../result";
 import { PartialFile } from "../snapshot/partial-file";
-import { downloadFromOperation, type ResponseOf } from "../rest-operations";
+import type { ResponseOf } from "../rest-operations";
 
 const idleTimeoutMs = 60_000;
 /** Extensions of formats that cannot be exported. Such a file name would be misleading. */
@@ -112,7 +110,8 @@ export const exportCommand = command({
     await withProgress(async (report) => {
       const decoder = new TextDecoder();
       let entries = 0;
-      for await (const piece of download(remote, client, path, flags.commandTimeout ?? idleTimeoutMs)) {
+      const request = { method: "GET", path, client, downloadFrom: 0, timeoutMinMs: idleTimeoutMs } as const;
+      for await (const piece of (await sendRequest(remote, request)).pieces!) {
         const text = decoder.decode(piece, { stream: true });
         if (target === undefined) print(text);
         else target.append(piece);
@@ -122,7 +121,9 @@ export const exportCommand = command({
         entries += text.match(/\n(?![ #\n])/g)?.length ?? 0;
         if (total > 0) report(Math.min(entries, total), total);
       }
-    }, progress);
+    }, progress).catch((error: unknown) => {
+      throw new Failure(1, `the export did not complete: ${keepFailure(error).message}`);
+    });
     target?.commit();
     // In every format, the last number is the count of keys.
     const keys = moment ? Number(/(\d+)\D*$/.exec(tail)?.[1]) : total;
@@ -164,38 +165,5 @@ function createFile(path: string): PartialFile {
     return new PartialFile(path);
   } catch (error) {
     throw new BadUsage(`cannot write ${path}: ${messageOf(error)}`);
-  }
-}
-
-/** Yields the response body. Throws a `Failure` if it is incomplete, or if nothing arrives for `idleMs`. */
-async function* download(
-  remote: Remote,
-  client: RestClient,
-  path: `/export?${string}`,
-  idleMs: number,
-): AsyncGenerator<Uint8Array> {
-  let hasTimedOut = false;
-  const unlessIdle = async <Result>(step: Promise<Result>): Promise<Result> => {
-    const timer = setTimeout(() => {
-      hasTimedOut = true;
-      remote.close();
-    }, idleMs);
-    return step.finally(() => clearTimeout(timer));
-  };
-  try {
-    const response = await unlessIdle(downloadFromOperation(client, path, 0));
-    if (response.status === 404) throw new Error("this command requires Keelson 0.3.0 or later");
-    if (!response.ok) {
-      const problem = parseJsonObject(await unlessIdle(response.text()));
-      throw new Error((problem?.detail as string | undefined) ?? `HTTP ${response.status}`);
-    }
-    const reader = response.body!.getReader();
-    for (let next = await unlessIdle(reader.read()); !next.done; next = await unlessIdle(reader.read()))
-      yield next.value;
-  } catch (error) {
-    const reason = hasTimedOut ? "no response within --command-timeout" : messageOf(error);
-    throw new Failure(1, safe(`the export did not complete: ${client.endpoint}: ${reason}`));
-  } finally {
-    remote.close();
   }
 }

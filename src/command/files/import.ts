@@ -5,7 +5,6 @@ import { messageOf } from "../../base/errors";
 import { bytesOf, countOf, plural, written } from "../../base/text/format";
 import { formatChoices, formatTitles, importFileBytesMax } from "../../bulk/files/formats";
 import type { WriteJobResult } from "../../bulk/write-job";
-import type { RestClient } from "../../client/rest-client";
 import { BadUsage } from "../../config/bad-usage";
 import { boolean, oneOf } from "../../config/flag-types";
 import type { ImportJson } from "../../rest/operations/import-export";
@@ -24,7 +23,7 @@ import { progressOf, type ReportFlags, reportFlags } from "../framework/report";
 import { plainScreen, table } from "../framework/screen";
 import { Remote, remoteFlags } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { followJob } from "../rest-job";
+import { followJob, type RemoteJob } from "../rest-job";
 import { sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { printResult } from "../result";
@@ -109,7 +108,7 @@ export const importCommand = command({
       ({ plan, client } = await send({ unchangedSince: plan.revision }));
     }
 
-    const job = await resultOf(plan, client, flags);
+    const job = await resultOf(plan, { remote, client }, flags);
     const conflicts = plan.conflicts + job.conflicts;
     printResult(
       flags,
@@ -124,15 +123,22 @@ export const importCommand = command({
   },
 });
 
-async function resultOf(plan: ImportJson, client: RestClient, flags: ReportFlags): Promise<WriteJobResult> {
+async function resultOf(
+  plan: ImportJson,
+  member: Omit<RemoteJob, "id">,
+  flags: ReportFlags,
+): Promise<WriteJobResult> {
   if (plan.job === undefined)
     return { written: 0, conflicts: 0, firstConflicts: [], revision: plan.revision };
-  return (await followJob(client, plan.job, {
-    what: "the import",
-    progress: progressOf(flags, "keys"),
-    ifIncomplete: "keys that were already written remain, and running the command again imports the rest",
-    checkWith: "--dry-run",
-  })) as WriteJobResult;
+  return (await followJob(
+    { ...member, id: plan.job },
+    {
+      what: "the import",
+      progress: progressOf(flags, "keys"),
+      ifIncomplete: "keys that were already written remain, and running the command again imports the rest",
+      checkWith: "--dry-run",
+    },
+  )) as WriteJobResult;
 }
 
 const pendingOf = ({ added, changed, skipped, withheld = 0 }: ImportJson): number =>

@@ -1,11 +1,10 @@
 /** Generates the passwords and certificates of a deployment. Existing ones are never replaced. */
-import { randomBytes, X509Certificate } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { readRandomSecrets } from "../../base/crypto/random-secrets";
 import { keepNewDirectoryOutOfGit } from "../../base/files/git-exclude";
 import { stableCaBundle } from "../certs/ca-bundle";
-import { certificateBlocks } from "../../client/x509/pem";
 import type { TlsSetup } from "../../deploy/tls-lines";
 import { CertificateFolder } from "../certs/folder";
 import { complain } from "../framework/output";
@@ -79,18 +78,12 @@ export function makeComposeSecrets(directory: string): FileResult[] {
   return [...certificates, ...passwords];
 }
 
-const subjectsOf = (pem: string): string =>
-  certificateBlocks(pem)
-    .map((block) => new X509Certificate(block).subject)
-    .join();
-
 /** Writes the CA certificate for clients. It follows the secret, so it is updated after a rotation. */
 function deriveCa(directory: string, path: string): FileResult {
   const file = join(directory, path);
   const text = stableCaBundle(readRandomSecrets(join(directory, clusterSecret)));
   const present = existsSync(file) ? readFileSync(file, "utf8") : undefined;
-  // A file of release 0.4.0 has a random serial number, but the subject depends only on the secret.
-  if (present !== undefined && subjectsOf(present) === subjectsOf(text)) return { path, status: "unchanged" };
+  if (present === text) return { path, status: "unchanged" };
   writeWholeFile(file, text, 0o644);
   return { path, status: present === undefined ? "created" : "updated" };
 }

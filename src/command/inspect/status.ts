@@ -11,7 +11,7 @@ import {
 } from "../../service/status/encryption-summary";
 import { availabilityConditions } from "../../service/status/conditions/availability";
 import { conditionCounts, isProblem } from "../../service/status/conditions/list";
-import { copyKind } from "../../service/snapshots/last-backup";
+import { copyKind, isUnrestorable } from "../../service/snapshots/last-backup";
 import type { MemberReport as Member } from "../../service/status/report";
 import { canWrite } from "../../service/status/verdict-types";
 import { boolean } from "../../config/flag-types";
@@ -21,8 +21,9 @@ import { flag, nonEmpty } from "../framework/flag";
 import { exitCodes, formOf, inspectConventions, printInForm } from "./conventions";
 import { memberLines } from "./member-details";
 import { nameOf, nameOfId, roleText, stateStyle, stateText } from "./members";
-import { sendRequest } from "../rest-request";
-import { groupedByCause, Remote, remoteFlags, type OverviewWithProblems } from "./remote";
+import { getBody, groupedByCause } from "../rest-request";
+import { Remote, remoteFlags } from "./remote";
+import { type OverviewWithProblems, survey } from "./survey";
 import type { Style } from "../framework/output";
 import { type Column, hanging, type Screen, table } from "../framework/screen";
 import { askSafeToStop, stopExitCodes } from "./safe-to-stop";
@@ -69,18 +70,17 @@ export const statusCommand = command({
     }
     if (flags.member !== undefined) {
       const path = `/members/${encodeURIComponent(flags.member)}` as const;
-      const found = (await sendRequest(remote, { method: "GET", path }).catch(asDown)).body!;
+      const found = await getBody(remote, path).catch(asDown);
       printInForm(form, found, (screen) => memberLines(found, screen));
       return found.member.state === "in-sync" ? exitCodes.ok : exitCodes.attention;
     }
-    const survey = await remote.survey().catch(asDown);
-    const { overview, problems } = survey;
+    const { overview, problems } = await survey(remote).catch(asDown);
     for (const problem of groupedByCause(problems)) say(safe(problem));
     printInForm(form, { ...overview, endpointProblems: problems }, (screen) => [
       ...statusLines(overview, screen),
       ...(flags.events === true ? eventLines(overview, screen) : []),
     ]);
-    return exitCodeOf(survey);
+    return exitCodeOf({ overview, problems });
   },
 });
 
@@ -95,9 +95,9 @@ function exitCodeOf({ overview, problems }: OverviewWithProblems): number {
 }
 
 export function verdictLines(overview: OverviewJson, screen: Screen): string[] {
-  const { kind, word, label = word, sentence, singleMember } = overview.verdict;
+  const { kind, label, sentence, singleMember } = overview.verdict;
   const style: Style = kind === "healthy" ? "green" : canWrite(overview) ? "yellow" : "red";
-  const head = screen.paint(singleMember === true ? undefined : style, `${safe(label)}:`);
+  const head = screen.paint(singleMember === true ? undefined : style, `${safe(label!)}:`);
   return hanging(`${screen.paint("bold", head)} `, safe(sentence), screen);
 }
 
@@ -120,12 +120,11 @@ function firstSteps({ verdict, members, standby }: OverviewJson, screen: Screen)
 }
 
 function eventLines({ events }: OverviewJson, screen: Screen): string[] {
-  if (events === undefined) return ["", "Listing events requires Keelson 0.3.0 or later."];
   const styles = { info: undefined, warn: "yellow", error: "red" } as const;
   return [
     "",
     screen.paint("bold", "Events"),
-    ...events
+    ...events!
       .toReversed()
       .flatMap(({ time, level, text }) =>
         hanging(`${formatTime(Date.parse(time))}  `, screen.paint(styles[level], safe(text)), screen),
@@ -203,11 +202,11 @@ function encryptionTexts(overview: OverviewJson): string[] {
     const text = encryption?.problem ?? encryption?.pending.map(({ message }) => message).join("; ");
     return text ? [`${name}: ${text}`] : [];
   });
-  return [statesText(members), ...details, masterKeysText(members, overview.conditions ?? [])];
+  return [statesText(members), ...details, masterKeysText(members, overview.conditions!)];
 }
 
 export function statusLines(overview: OverviewJson, screen: Screen): string[] {
-  const { members, memberId, alarms, lastBackup, verdict, managed, label, conditions } = overview;
+  const { members, memberId, alarms, verdict, managed, label, conditions } = overview;
   const own = members.find(({ id }) => id === memberId)?.figures;
   const encryption = encryptionTexts(overview);
   const fact = (title: string, text: string): string[] =>
@@ -215,27 +214,23 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
   const size = own
     ? `, ${counted(own.keys, "key")}, ${bytes(own.databaseBytes)}${own.quotaBytes ? ` of ${bytes(own.quotaBytes)}` : ""}`
     : "";
-  const level = overview.featureLevel === undefined ? "" : `, feature level ${overview.featureLevel}`;
   const raised = alarms.map((alarm) =>
     isFreezeAlarm(alarm)
       ? "frozen by a migration"
       : `${safe(alarm.type.toUpperCase())} on ${nameOfId(overview, alarm.member)}`,
   );
-  const backup =
-    lastBackup &&
-    `${copyKind(lastBackup) === "backup" ? "" : `${overview.backupSchedule ? "" : "none scheduled; "}last snapshot `}${span(Date.parse(overview.time) - Date.parse(lastBackup.takenAt))} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
   const head = verdictLines(overview, screen);
   const rest = [
     ...table(memberColumns(overview), members, screen),
     ...(label === undefined ? [] : fact("Cluster", safe(`${label.name} (${overview.clusterId})`))),
-    ...fact("Data", safe(`revision ${overview.revision}${size}${level}`)),
+    ...fact("Data", safe(`revision ${overview.revision}${size}, feature level ${overview.featureLevel}`)),
     ...standbyTexts(overview).flatMap((text, at) => fact(at === 0 ? "Standby" : "", safe(text))),
     ...sourceTexts(overview).flatMap((text, at) => fact(at === 0 ? "Source" : "", safe(text))),
     ...(managed === undefined ? [] : fact("Managed", managedText(managed))),
     ...fact("Alarms", raised.length === 0 ? "none" : screen.paint("red", raised.join(", "))),
-    ...fact("Backup", safe(backup ?? "none found")),
+    ...fact("Backup", safe(backupText(overview))),
   ];
-  const hasFindings = conditions?.some((one) => isProblem(one) && one.member !== undefined) === true;
+  const hasFindings = conditions!.some((one) => isProblem(one) && one.member !== undefined);
   for (const reason of verdict.reasons) {
     const lines = hanging("  ", safe(reason), screen);
     // Advice is never left out while clients cannot work, or in managed mode, where it says what is waiting.
@@ -246,9 +241,16 @@ export function statusLines(overview: OverviewJson, screen: Screen): string[] {
     ...head,
     ...rest,
     ...encryption.flatMap((text, at) => fact(at === 0 ? "Encryption" : "", safe(text))),
-    ...(conditions === undefined
-      ? []
-      : fact("Checks", safe(conditionCounts([...availabilityConditions(overview), ...conditions])))),
+    ...fact("Checks", safe(conditionCounts([...availabilityConditions(overview), ...conditions!]))),
     ...firstSteps(overview, screen),
   ];
+}
+
+function backupText(overview: OverviewJson): string {
+  const { lastBackup, backupSchedule, time } = overview;
+  if (isUnrestorable(overview)) return "not restorable";
+  if (!lastBackup) return "none found";
+  const snapshot = `${backupSchedule ? "" : "none scheduled; "}last snapshot `;
+  const age = span(Date.parse(time) - Date.parse(lastBackup.takenAt));
+  return `${copyKind(lastBackup) === "backup" ? "" : snapshot}${age} ago, revision ${lastBackup.revision}, ${lastBackup.place}`;
 }

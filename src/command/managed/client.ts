@@ -1,10 +1,10 @@
 /** Calls the REST operations of managed mode, at whichever member answers. */
 import { isLoopbackUrl } from "../../base/net/loopback";
-import { type RestResponse, RestUnreachable } from "../../client/rest-client";
 import { isSecure } from "../../client/server-address";
 import type { ManagedJson } from "../../rest/operations/managed";
-import { groupedByCause, refusalOf, type Remote } from "../inspect/remote";
+import type { Remote } from "../inspect/remote";
 import type { Existing, Method, PathOf, ResponseOf } from "../rest-operations";
+import { keepFailure, RequestFailed, type RestRequest, sendRequest, summaryOf } from "../rest-request";
 
 /** An attempt failed, but a later one may succeed: a member is unreachable, or there is no leader. */
 export class Unavailable extends Error {
@@ -34,12 +34,14 @@ export class ManagedClient {
         found = { state: await this.#readAt(endpoint), endpoint };
         if (!found.state.stale) break;
       } catch (error) {
-        if (this.remote.options.endpoints.includes(endpoint)) failures.push(error as Error);
+        if (!this.remote.options.endpoints.includes(endpoint)) continue;
+        failures.push(error as Error);
+        if (error instanceof RequestFailed && error.isFinal) break;
       }
     }
     if (found === undefined) {
-      const refusal = failures.find((error) => !(error instanceof Unavailable));
-      throw refusal ?? new Unavailable(groupedByCause(failures.map(({ message }) => message)).join("; "));
+      const Kind = failures.every((error) => error instanceof Unavailable) ? Unavailable : Error;
+      throw new Kind(summaryOf(failures));
     }
     this.#source = found.endpoint;
     return (this.last = found.state);
@@ -55,7 +57,7 @@ export class ManagedClient {
     const why = waiting.map(({ message }) => message).join(" ");
     if (stale) throw new Unavailable(why || "this member cannot reach a leader");
     if (!managed) throw new Error(why || notManagedText);
-    return this.#request(this.#source!, method, path, json);
+    return this.#request(this.#source!, { method, path, body: json });
   }
 
   /** Scaling may remove all given endpoints, so the members that stay are tried last. */
@@ -72,8 +74,7 @@ export class ManagedClient {
   }
 
   async #readAt(endpoint: string): Promise<ManagedJson> {
-    const state = await this.#request(endpoint, "GET", "/managed");
-    if (!Array.isArray(state.steps)) throw new Error(`${endpoint}: not a Keelson REST endpoint`);
+    const state = await this.#request(endpoint, { method: "GET", path: "/managed", requiredField: "steps" });
     if (this.last !== undefined && state.clusterId !== this.last.clusterId)
       throw new Unavailable(`${endpoint}: belongs to a different cluster (${state.clusterId})`);
     return state;
@@ -81,28 +82,11 @@ export class ManagedClient {
 
   async #request<Verb extends Method, Path extends PathOf<Verb>>(
     endpoint: string,
-    method: Verb,
-    path: Existing<Verb, Path>,
-    json?: object,
+    request: RestRequest<Verb, Existing<Verb, Path>>,
   ): Promise<ResponseOf<Verb, Path>> {
-    let response: RestResponse<ResponseOf<Verb, Path>>;
-    try {
-      response = await this.remote.request(this.remote.clientOf(endpoint), method, path, json);
-    } catch (error) {
-      if (!(error instanceof RestUnreachable)) throw error;
-      throw new Unavailable(`${endpoint}: ${error.wasAborted ? "request timed out" : error.reason}`);
-    }
-    const { status, body, problem } = response;
-    if (body !== undefined) return body;
-    // A load balancer or a waiting member may answer without a problem document.
-    if ([429, 502, 503, 504].includes(status))
-      throw new Unavailable(
-        `${endpoint}: ${typeof problem?.detail === "string" ? problem.detail : `HTTP ${status}`}`,
-      );
-    if (problem?.type === "urn:keelson:problem:not-found")
-      throw new Error(
-        `${endpoint}: this member runs a version that does not support ${path === "/managed" ? "managed mode" : "this command"}`,
-      );
-    throw new Error(`${endpoint}: ${refusalOf(response)}`);
+    const client = this.remote.clientOf(endpoint);
+    const result = await sendRequest<Verb, Path>(this.remote, { ...request, client }).catch(keepFailure);
+    if (!(result instanceof RequestFailed)) return result.body!;
+    throw [undefined, 429, 502, 503, 504].includes(result.status) ? new Unavailable(result.message) : result;
   }
 }

@@ -41,7 +41,8 @@ async function scale(words: string, answers: readonly (Partial<ManagedJson> | nu
       }
       const answer = answers[counts.reads++] ?? answers.at(-1)!;
       if (typeof answer !== "number") return Response.json({ ...settled, ...answer });
-      return Response.json({ detail: `Status ${answer}.` }, { status: answer });
+      const reason = answer === 401 ? "no-credentials" : undefined;
+      return Response.json({ detail: `Status ${answer}.`, reason }, { status: answer });
     },
   });
   const all = [...words.split(" "), "--endpoints", server.url.origin];

@@ -1,16 +1,25 @@
 /** A preview that `keelson restore` or `keelson undelete` has opened on a member, and the jobs that use it. */
 import { constants } from "node:os";
 import { messageOf } from "../../base/errors";
-import { type RestClient, RestUnreachable } from "../../client/rest-client";
+import type { RestClient } from "../../client/rest-client";
 import type { PreviewJson } from "../../rest/operations/restore";
 import { destinationTimeoutMs } from "../backup/common";
 import { Failure } from "../framework/failure";
 import { complain } from "../framework/output";
+import { withProgress } from "../framework/progress";
 import { progressOf, type ReportFlags } from "../framework/report";
 import type { Remote } from "../inspect/remote";
 import { awaitJob, followJob, type JobOptions, type JobResultOf, runJob } from "../rest-job";
-import { getBody, NotServed, type RequestOptions, sendRequest } from "../rest-request";
-import { requestOperation, type WithQuery } from "../rest-operations";
+import {
+  getBody,
+  ignoreFailure,
+  isTemporary,
+  keepFailure,
+  RequestFailed,
+  type RequestOptions,
+  sendRequest,
+} from "../rest-request";
+import type { WithQuery } from "../rest-operations";
 
 /** The exit code if some keys were not written. */
 export const skippedExitCode = 3;
@@ -27,7 +36,7 @@ export interface Run {
   readonly command: string;
 }
 
-type OpeningPath = WithQuery<"/previews" | "/backups/previews" | "/deletion-previews">;
+type OpeningPath = WithQuery<"/previews" | "/preview-uploads" | "/backups/previews" | "/deletion-previews">;
 type JobAction = "copy" | "restore" | "undelete";
 type PreviewPath = `/previews/${string}`;
 
@@ -49,31 +58,25 @@ export async function findKept(
 ): Promise<Opening | undefined> {
   const isWanted = ({ unfinished, holds }: PreviewJson): boolean =>
     unfinished?.name === name && (flags.toRevision ?? Number(holds!.revision)) === Number(holds!.revision);
-  for (const client of remote.options.endpoints.map((endpoint) => remote.clientOf(endpoint))) {
-    const response = await ifReachable(requestOperation(client, "GET", "/previews"));
+  for (const client of remote.clients()) {
+    const list = await getBody(remote, "/previews", { client, requiredField: "previews" }).catch(keepFailure);
     // Each wrong password counts towards the login throttle. The next request reports the error.
-    if (response?.status === 401) return undefined;
-    const preview = response?.body?.previews?.find(isWanted);
+    if (list instanceof RequestFailed && list.status === 401) return undefined;
+    const preview = list instanceof RequestFailed ? undefined : list.previews.find(isWanted);
     if (preview === undefined) continue;
     const { job } = preview.unfinished!;
-    const state = job && (await ifReachable(requestOperation(client, "GET", `/jobs/${job}`)))?.body?.state;
+    const state = job && (await getBody(remote, `/jobs/${job}`, { client }).catch(ignoreFailure))?.state;
     if (state !== "running") return { client, preview };
     complain("Waiting for an earlier run, which is still writing these keys.");
-    await awaitJob(client, job!, { ...progressOf(flags), unit: undefined });
+    await withProgress((report) => awaitJob({ remote, client, id: job! }, report), {
+      ...progressOf(flags),
+      unit: undefined,
+    });
     // If that run's command is alive, it now closes its preview.
     await Bun.sleep(closingMs);
     return findKept(remote, name, flags);
   }
   return undefined;
-}
-
-async function ifReachable<Response>(request: Promise<Response>): Promise<Response | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (error instanceof RestUnreachable) return undefined;
-    throw error;
-  }
 }
 
 /** Sends a request that starts to open a preview. */
@@ -114,7 +117,7 @@ export class OpenPreview implements AsyncDisposable {
   async ready(what: string): Promise<PreviewJson> {
     const { client, opening, remote, path } = this;
     const options = this.#withProgress({ what, ifIncomplete: "nothing was changed" });
-    if (!this.isResumed) await followJob(client, opening.preview.job, options);
+    if (!this.isResumed) await followJob({ remote, client, id: opening.preview.job }, options);
     return getBody(remote, path, { client });
   }
 
@@ -133,7 +136,7 @@ export class OpenPreview implements AsyncDisposable {
       this.#isUnfinished = false;
       return result;
     } catch (error) {
-      if (error instanceof NotServed && !this.#isUnfinished) await this.keep();
+      if (isTemporary(error) && !this.#isUnfinished) await this.keep();
       if (!this.#isUnfinished) throw error;
       const exitCode = error instanceof Failure ? error.exitCode : 1;
       throw new Failure(exitCode, `${messageOf(error).replace(/\.$/, "")}. ${advice}`, { cause: error });
@@ -146,7 +149,9 @@ export class OpenPreview implements AsyncDisposable {
   async keep(): Promise<void> {
     this.#isUnfinished = true;
     // A member of release 0.8.0 responds with 404. It keeps the preview too, but the next run cannot find it.
-    await ifReachable(requestOperation(this.client, "POST", `${this.path}/keep`, { name: this.#run!.name }));
+    const { remote, client, path } = this;
+    const body = { name: this.#run!.name };
+    await sendRequest(remote, { method: "POST", path: `${path}/keep`, body, client }).catch(ignoreFailure);
   }
 
   /** Starts the job of an operation on the preview, and resolves with its result. */
@@ -176,7 +181,9 @@ export class OpenPreview implements AsyncDisposable {
 
   /** Frees the preview's disk space. If the member does not respond, the preview expires automatically. */
   async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.#isUnfinished) await ifReachable(requestOperation(this.client, "DELETE", this.path));
+    const { remote, client, path } = this;
+    if (!this.#isUnfinished)
+      await sendRequest(remote, { method: "DELETE", path, client }).catch(ignoreFailure);
   }
 
   #withProgress(options: JobOptions): JobOptions {

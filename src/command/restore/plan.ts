@@ -3,12 +3,10 @@ import { countOf, plural } from "../../base/text/format";
 import type { ForecastJson, PreviewJson, PreviewKeysJson } from "../../rest/operations/restore";
 import { keptLocksText, lostSafeguardsText, undoScopeText } from "../../service/restore/wording";
 import { destinationTimeoutMs, factLines, withQuery } from "../backup/common";
-import { Failure } from "../framework/failure";
 import { plainScreen, table } from "../framework/screen";
 import type { Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { getBody, sendRequest } from "../rest-request";
-import { requestOperation } from "../rest-operations";
+import { getBody, keepFailure, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import type { Opening } from "./open-preview";
 import { newerKeysLines, type Scope, scopeText } from "./scope";
@@ -67,14 +65,13 @@ export function copyRequestOf({ scope, deletesAdded, revision }: Plan): object {
 
 export async function withForecast(remote: Remote, { client }: Opening, plan: Plan): Promise<Plan> {
   if (plan.mode === "replace") {
-    const { status, body, problem } = await requestOperation(
-      client,
-      "GET",
-      `/previews/${plan.preview.id}/restore`,
-    );
-    // A member of release 0.8.0 has no such forecast.
-    if (body === undefined && status !== 405) throw new Failure(1, safe(String(problem?.detail)));
-    return { ...plan, ...(body && { forecast: body }) };
+    try {
+      return { ...plan, forecast: await getBody(remote, `/previews/${plan.preview.id}/restore`, { client }) };
+    } catch (error) {
+      // A member of release 0.8.0 has no such forecast.
+      if (keepFailure(error).status === 405) return plan;
+      throw error;
+    }
   }
   if (changesOf(plan) === 0) return plan;
   const { body } = await sendRequest(remote, {

@@ -17,7 +17,8 @@ import { complain, printBytes, printLines } from "../framework/output";
 import { reportFlags } from "../framework/report";
 import { clusterFlags, Remote } from "../inspect/remote";
 import { safe } from "../inspect/screen";
-import { NotServed, sendRequest } from "../rest-request";
+import { destinationTimeoutMs } from "../backup/common";
+import { sendRequest } from "../rest-request";
 import { discardPreviousState, findRestore, listCommandText, listRestores } from "./completed";
 import { findInterrupted, runOf } from "./interrupted";
 import { OpenPreview, skippedExitCode } from "./open-preview";
@@ -34,7 +35,6 @@ import {
 } from "./plan";
 import { restoresKeys, scopeOf, scopeText } from "./scope";
 import { openSource, pointOf, restoreId, sourceFlags, sourceNames } from "./source";
-import { downloadFromOperation } from "../rest-operations";
 
 const partialFlags = ["prefix", "only-key", "keys-only", "keep-added"];
 const restoreOnlyFlags = [...partialFlags, "with-users", "print-value", "from", "series"];
@@ -180,10 +180,8 @@ class Session {
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       const problem = `the member's data may be stale: ${error.message}`;
-      if (this.call.flags.dryRun !== true) {
-        const Kind = error instanceof NotServed ? NotServed : Failure;
-        throw new Kind(1, `nothing was changed, because ${problem}`);
-      }
+      if (this.call.flags.dryRun !== true)
+        throw new Failure(1, `nothing was changed, because ${problem}`, { cause: error });
       this.call.say(`warning: ${problem}`);
     }
   }
@@ -191,10 +189,13 @@ class Session {
   async #printValue(key: string): Promise<void> {
     const { client, preview } = this.open.opening;
     const path = `/previews/${preview.id}/value?key64=${base64Of(key)}` as const;
-    const response = await downloadFromOperation(client, path, 0);
-    if (response.ok) return printBytes(await response.bytes());
-    const reason = response.status === 404 ? "not found" : `cannot be read (HTTP ${response.status})`;
-    throw new Failure(1, safe(`key ${key} ${reason} in ${preview.source}`));
+    const request = { method: "GET", path, client, downloadFrom: 0, allowsMissing: true } as const;
+    const { pieces } = await sendRequest(this.open.remote, {
+      ...request,
+      timeoutMinMs: destinationTimeoutMs,
+    });
+    if (pieces === undefined) throw new Failure(1, safe(`key ${key} not found in ${preview.source}`));
+    printBytes(Buffer.concat(await Array.fromAsync(pieces)));
   }
 
   async #copy(plan: Plan): Promise<number> {

@@ -21,7 +21,6 @@ import { safe } from "../inspect/screen";
 import { sendRequest } from "../rest-request";
 import { identitiesOf, identityFlags } from "../snapshot/age-files";
 import { type Opening, startOpening } from "./open-preview";
-import { uploadToOperation } from "../rest-operations";
 
 /** A bare number is rejected, because "1540" or "5" was probably not meant as a revision. */
 export const timeType = custom("time", (text) => {
@@ -102,7 +101,7 @@ async function upload(remote: Remote, path: string, flags: SourceFlags): Promise
   // Finds a member and checks the credentials before a large file is sent.
   const { client } = await sendRequest(remote, { method: "GET", path: "/previews" });
   let readError: unknown;
-  const { body, problem, status } = await withProgress((report) => {
+  return withProgress((report) => {
     async function* content(): AsyncIterable<Uint8Array> {
       let bytes = 0;
       try {
@@ -115,15 +114,17 @@ async function upload(remote: Remote, path: string, flags: SourceFlags): Promise
         throw error;
       }
     }
-    return uploadToOperation(client, withQuery("/preview-uploads", { name: basename(path) }), content());
+    return startOpening(remote, {
+      path: withQuery("/preview-uploads", { name: basename(path) }),
+      body: content(),
+      client,
+    });
   }, progressOf(flags)).catch((error: unknown) => {
     const advice = readError instanceof IdentityRequired;
     const reason =
       messageOf(readError ?? error) + (advice ? "; pass the matching private key with --identity" : "");
     throw new Failure(1, safe(`the upload failed: ${reason}`));
   });
-  if (body !== undefined) return { client, preview: body };
-  throw new Failure(1, safe(`the upload failed: ${String(problem?.detail ?? `HTTP ${status}`)}`));
 }
 
 function readableFile(path: string): { readonly size: number } {

@@ -87,8 +87,7 @@ const listCommand = command({
             from === "0" ? "delete the key" : `restore revision ${safe(from)}`,
         },
         { head: "DUE", cell: ({ until }) => timeOf(until) },
-        // A member that runs 0.2.0 does not report `leftMs`.
-        { head: "TIME LEFT", right: true, cell: ({ leftMs }) => (leftMs === undefined ? "-" : span(leftMs)) },
+        { head: "TIME LEFT", right: true, cell: ({ leftMs }) => span(leftMs) },
       ],
       list.rollbacks,
     );

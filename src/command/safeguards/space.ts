@@ -14,7 +14,7 @@ import { historyPoint } from "../history-point";
 import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, count, percent, safe, span } from "../inspect/screen";
 import { followJob } from "../rest-job";
-import { getBody, sendRequest } from "../rest-request";
+import { getBody, type RequestOptions, sendRequest } from "../rest-request";
 import { bytesIn } from "../json-bytes";
 import { factLines } from "./common";
 import { printResult, printTable, timeOf } from "../result";
@@ -26,16 +26,17 @@ const scanTimeoutMs = 120_000;
 function scan<Path extends WithQuery<"/space" | "/space/compaction">>(
   remote: Remote,
   path: Existing<"GET", Path>,
-  allowsCompacted = false,
+  options: Pick<RequestOptions, "allowsCompacted" | "requiredField">,
 ): Promise<ResponseOf<"GET", Path>> {
-  return whileWaiting("Calculating", getBody(remote, path, { timeoutMinMs: scanTimeoutMs, allowsCompacted }));
+  return whileWaiting("Calculating", getBody(remote, path, { timeoutMinMs: scanTimeoutMs, ...options }));
 }
 
-/** Members of release 0.2.0 do not report the database. */
-type Space = Omit<SpaceJson, "database"> & Partial<Pick<SpaceJson, "database">>;
-
-function databaseFacts({ database, growth, cause, compactable }: Space): Record<string, string | undefined> {
-  if (database === undefined) return {};
+function databaseFacts({
+  database,
+  growth,
+  cause,
+  compactable,
+}: SpaceJson): Record<string, string | undefined> {
   const { quotaBytes, retentionMs, retentionRevisions, momentBytes } = database;
   const share =
     quotaBytes === undefined
@@ -64,7 +65,7 @@ function databaseFacts({ database, growth, cause, compactable }: Space): Record<
   };
 }
 
-function printSpace(space: Space, isWhole: boolean): void {
+function printSpace(space: SpaceJson, isWhole: boolean): void {
   const { total, prefixes, rest, largest, mostChanged, recentMs } = space;
   printLines(
     factLines({
@@ -78,7 +79,7 @@ function printSpace(space: Space, isWhole: boolean): void {
     printLines([""]);
     printTable(columns, rows);
   };
-  type Usage = Pick<Space["total"], "bytes" | "historyBytes" | "versions">;
+  type Usage = Pick<SpaceJson["total"], "bytes" | "historyBytes" | "versions">;
   const usage: Column<Usage>[] = [
     { head: "CURRENT", right: true, cell: (row) => bytes(row.bytes) },
     { head: "HISTORY", right: true, cell: (row) => bytes(row.historyBytes) },
@@ -97,10 +98,10 @@ function printSpace(space: Space, isWhole: boolean): void {
         optional: true,
         cell: (row) => bytes(row.recentBytes),
       },
-    ] satisfies Column<Space["total"]>[],
+    ] satisfies Column<SpaceJson["total"]>[],
     prefixes.length === 0 ? [] : [...prefixes, ...(rest.versions > 0 ? [rest] : [])],
   );
-  type Key = Space["largest"][number];
+  type Key = SpaceJson["largest"][number];
   const key = (head: string): Column<Key> => ({ head, cell: (row) => safe(bytesIn(row, "key")) });
   section<Key>([key("LARGEST KEYS"), ...usage], largest);
   const writes: Column<Key> = {
@@ -113,11 +114,6 @@ function printSpace(space: Space, isWhole: boolean): void {
 
 function previewLines(preview: CompactionPreviewJson): string[] {
   const { revision, writtenAt, oldestRevision, compactable, watchers, moments, warning } = preview;
-  // Members up to release 0.5.0 do not check the moments against their limit.
-  const fate =
-    "momentsAtRisk" in preview
-      ? "their versions are retained, so less space is freed"
-      : "the largest are dropped if they exceed 10% of the database quota";
   const unknown =
     watchers.silent.length === 0 ? "" : ` (no response from ${safe(watchers.silent.join(", "))})`;
   return factLines({
@@ -128,7 +124,10 @@ function previewLines(preview: CompactionPreviewJson): string[] {
     "No longer possible":
       "reading or restoring older values and deleted keys, except from backups and moments",
     "Watches canceled": count(watchers.watches) + unknown,
-    "Older moments": moments.length === 0 ? undefined : `${safe(moments.join(", "))} (${fate})`,
+    "Older moments":
+      moments.length === 0
+        ? undefined
+        : `${safe(moments.join(", "))} (their versions are retained, so less space is freed)`,
     Warning: warning && safe(warning),
   });
 }
@@ -148,11 +147,9 @@ const compactCommand = command({
     const remote = await Remote.of(flags);
     const path = `/space/compaction?at=${encodeURIComponent(point)}` as const;
     // A recurring job passes an age, and has nothing to do in a new or quiet cluster.
-    const preview: CompactionPreviewJson | undefined = await scan(
-      remote,
-      path,
-      parseAgeMs(point) !== undefined,
-    );
+    const preview: CompactionPreviewJson | undefined = await scan(remote, path, {
+      allowsCompacted: parseAgeMs(point) !== undefined,
+    });
     const nothing = `Nothing to compact: "${safe(point)}" is older than the retained history.`;
     if (!preview) return printResult(flags, { compacted: false }, nothing);
     const lines = previewLines(preview);
@@ -164,13 +161,16 @@ const compactCommand = command({
     const checkWith = "keelson space";
     const request = { method: "POST", path: "/maintenance/compact", body: { revision }, checkWith } as const;
     const { client, body } = await sendRequest(remote, request);
-    const removal = followJob(client, body!.id, {
-      what: "waiting for the compaction",
-      ifIncomplete: "the compaction itself is committed and continues in the background",
-      checkWith,
-    });
+    const removal = followJob(
+      { remote, client, id: body!.id },
+      {
+        what: "waiting for the compaction",
+        ifIncomplete: "the compaction itself is committed and continues in the background",
+        checkWith,
+      },
+    );
     await whileWaiting("Compacting", removal);
-    const older = preview.moments.concat(preview.momentsAtRisk ?? []);
+    const older = preview.moments.concat(preview.momentsAtRisk);
     const after = older.length === 0 ? [] : (await getBody(remote, "/moments", { client })).moments;
     const droppedMoments = after.flatMap(({ name, lost }) => (lost && older.includes(name) ? name : []));
     printResult(
@@ -196,7 +196,9 @@ export const spaceCommand: Command = command({
   commands: { compact: compactCommand },
   async run({ flags }) {
     const { prefix = "" } = flags;
-    const space = await scan(await Remote.of(flags), `/space?prefix64=${base64Of(prefix)}`);
+    const space = await scan(await Remote.of(flags), `/space?prefix64=${base64Of(prefix)}`, {
+      requiredField: "database",
+    });
     if (flags.writeOut === "json") printResult(flags, space);
     else printSpace(space, prefix === "");
   },

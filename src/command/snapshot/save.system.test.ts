@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { SmallDisk } from "../../../test/faults/disks";
 import { ensureStrace } from "../../../test/tools/install";
 import { keelsonCommand } from "../../../test/tools/server";
+import { Remote } from "../inspect/remote";
 import { save } from "./save";
 import { makeSnapshot } from "./test-support";
 
@@ -13,8 +14,6 @@ const root = mkdtempSync(join(tmpdir(), "keelson-save-"));
 let content: Buffer;
 let asked: string[] = [];
 let onDelete = (): void => {};
-/** Behaves like release 0.1.0, which keeps every snapshot and refuses the field `keep`. */
-let onlyKeeps = false;
 /** How many times the connection breaks when the state of the job is requested. */
 let breaks = 0;
 
@@ -35,7 +34,7 @@ function brokenOff(): Response {
 const server = Bun.serve({
   port: 0,
   hostname: "127.0.0.1",
-  async fetch(request) {
+  fetch(request) {
     const path = new URL(request.url).pathname;
     asked.push(`${request.method} ${path}`);
     const from = Number(/^bytes=(\d+)-$/.exec(request.headers.get("range") ?? "")?.[1]);
@@ -43,9 +42,6 @@ const server = Bun.serve({
     if (path.endsWith("/content")) return new Response(content.subarray(from), { status: 206 });
     if (request.method === "DELETE") onDelete();
     if (path.endsWith("/jobs/1") && breaks-- > 0) return brokenOff();
-    if (request.method === "POST" && onlyKeeps && (await request.text()).includes("keep")) {
-      return Response.json({ detail: "The body at /keep: Unexpected property." }, { status: 400 });
-    }
     const result = { name: "n", member: "m", bytes: String(content.length) };
     const state = request.method === "POST" && breaks > 0 ? "running" : "done";
     return Response.json({ id: "1", state, ...(state === "done" && { result }) });
@@ -58,7 +54,6 @@ beforeAll(async () => {
 afterEach(() => {
   asked = [];
   onDelete = () => {};
-  onlyKeeps = false;
   stalls = false;
 });
 afterAll(() => {
@@ -66,16 +61,10 @@ afterAll(() => {
   rmSync(root, { recursive: true });
 });
 
-function run(file: string, more: Partial<Parameters<typeof save>[0]> = {}) {
+function run(file: string, { endpoints = [server.url.origin], answerTimeoutMs = 30_000 } = {}) {
   return save(
-    {
-      endpoints: [server.url.origin],
-      file,
-      authorization: undefined,
-      member: undefined,
-      keep: false,
-      ...more,
-    },
+    new Remote({ endpoints }, answerTimeoutMs, true),
+    { file, member: undefined, keep: false },
     () => {},
   );
 }
@@ -114,18 +103,6 @@ test("the file and its directory entry are synced before the member's copy is de
   expect(await child.exited).toBe(0);
   const synced = [...before.matchAll(/fsync\(\d+<([^>]*)>\) += 0/g)].map(([, path]) => path);
   expect(synced).toEqual([`${file}.part`, root]);
-});
-
-test("a member that retains snapshots is asked to create one and then delete it", async () => {
-  onlyKeeps = true;
-  expect(await run(join(root, "kept.db"))).toMatchObject({ name: "n" });
-  expect(asked).toEqual([
-    "GET /version",
-    "POST /api/v1/snapshots",
-    "POST /api/v1/snapshots",
-    "GET /api/v1/snapshots/n/content",
-    "DELETE /api/v1/snapshots/n",
-  ]);
 });
 
 test("the save survives a lost connection while the member creates the snapshot", async () => {

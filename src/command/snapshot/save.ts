@@ -3,9 +3,7 @@ import { existsSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname } from "node:path";
 import { withContext } from "../../base/attempt";
-import { RestClient, type RestOptions, RestUnreachable } from "../../client/rest-client";
-import { StallTimer } from "../../client/stalls";
-import type { ClientTls } from "../../client/tls";
+import type { RestClient } from "../../client/rest-client";
 import type { SnapshotJson } from "../../rest/operations/maintenance";
 import {
   BadSnapshot,
@@ -15,42 +13,27 @@ import {
   type SnapshotFacts,
 } from "../../storage/snapshot-file";
 import { encrypt } from "../../base/crypto/age/stream";
-import { joinSentences } from "../../base/text/sentences";
+import type { Remote } from "../inspect/remote";
+import { awaitJob } from "../rest-job";
+import { RequestFailed, sendRequest } from "../rest-request";
 import { PartialFile } from "./partial-file";
-import { loginAdviceOf } from "../login-advice";
-import {
-  downloadFromOperation,
-  type Existing,
-  type Method,
-  type PathOf,
-  requestOperation,
-  type ResponseOf,
-} from "../rest-operations";
 
-const pollMs = 200;
 /** Number of retries after a broken connection. The count is reset whenever a download makes progress. */
 const retriesMax = 5;
 const retryMs = 500;
 /** A server that does not answer within this time is treated as unreachable, and the next one is asked. */
-const answerTimeoutDefaultMs = 30_000;
+export const answerTimeoutMs = 30_000;
 
 const endingSignals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 interface SaveOptions {
-  /** The URLs of the servers to try. The first server that answers is used. */
-  readonly endpoints: readonly string[];
   readonly file: string;
-  /** The Authorization header to send with each request. */
-  readonly authorization: RestOptions["authorization"];
-  readonly tls?: ClientTls;
   /** The member that takes the snapshot. If undefined, the member that receives the request takes it. */
   readonly member: string | undefined;
   /** Whether the member keeps a copy in its data directory, which needs disk space there. */
   readonly keep: boolean;
   /** The age recipients of the file. With any, no unencrypted byte is written to disk. */
   readonly recipients?: readonly string[];
-  /** Timeout for each request. A download fails only if it makes no progress for this long. */
-  readonly answerTimeoutMs?: number;
 }
 
 /** An encrypted file cannot be read back, so less is known about it. */
@@ -61,31 +44,34 @@ interface EncryptedFacts extends Pick<SnapshotFacts, "sha256" | "revision" | "wa
 
 type Saved = (SnapshotFacts | EncryptedFacts) & { readonly name: string; readonly member: string };
 
-type Job = ResponseOf<"POST", "/snapshots">;
-
 /**
  * Takes a snapshot and saves it. The file only exists if everything succeeded.
  * @throws Error with the reason.
  */
-export async function save(options: SaveOptions, progress: Progress): Promise<Saved> {
-  requireNewFile(options.file);
-  const begun = await beginAtFirst(options);
-  const { rest } = begun;
-  let { job } = begun;
+export async function save(remote: Remote, options: SaveOptions, progress: Progress): Promise<Saved> {
+  const { file, member, keep } = options;
+  requireNewFile(file);
+  const { client, body } = await sendRequest(remote, {
+    method: "POST",
+    path: "/snapshots",
+    body: { member, keep },
+    isReadOnly: !keep,
+    checkWith: "keelson snapshot list",
+    showsFix: true,
+  });
   // Each of three steps is a third of the progress: hashing on the member, downloading, and verifying.
-  while (job.state === "running") {
-    await Bun.sleep(pollMs);
-    job = await pollJob(rest, job.id);
-    if (job.progress?.total) progress(Math.ceil(job.progress.done / 3), job.progress.total);
-  }
+  const job = await awaitJob({ remote, client, id: body!.id }, (done, total) =>
+    progress(Math.ceil(done / 3), total),
+  );
   if (job.result === undefined) throw new Error(`cannot take the snapshot: ${job.error ?? job.state}`);
-  const { name } = job.result;
+  const taken = job.result as SnapshotJson;
   try {
-    return await downloadSnapshot(rest, job.result, options, (done, total) =>
+    return await downloadSnapshot(remote, client, taken, options, (done, total) =>
       progress(Math.ceil((total + 2 * done) / 3), total),
     );
   } finally {
-    if (!options.keep) await ask(rest, "DELETE", `/snapshots/${name}`).catch(() => undefined);
+    const path = `/snapshots/${taken.name}` as const;
+    if (!keep) await sendRequest(remote, { method: "DELETE", path, client }).catch(() => undefined);
   }
 }
 
@@ -97,13 +83,10 @@ export function requireNewFile(file: string): void {
 
 /** Downloads a snapshot and verifies it. The file only exists if both succeeded. */
 export async function downloadSnapshot(
-  rest: RestClient,
+  remote: Remote,
+  client: RestClient,
   { name, member, bytes, revision, sha256 }: SnapshotJson,
-  {
-    file,
-    recipients = [],
-    answerTimeoutMs = answerTimeoutDefaultMs,
-  }: Pick<SaveOptions, "file" | "recipients" | "answerTimeoutMs">,
+  { file, recipients = [] }: Pick<SaveOptions, "file" | "recipients">,
   progress: Progress,
 ): Promise<Saved> {
   let partial: PartialFile | undefined;
@@ -117,7 +100,7 @@ export async function downloadSnapshot(
     partial = new PartialFile(file);
     const isPlain = recipients.length === 0;
     const downloading = isPlain ? half(progress, 0) : progress;
-    const pieces = download(rest, `/snapshots/${name}/content`, Number(bytes), answerTimeoutMs, downloading);
+    const pieces = download(remote, client, `/snapshots/${name}/content`, Number(bytes), downloading);
     await write(isPlain ? pieces : encrypt(checked(pieces, Number(bytes), sha256), recipients), partial);
     const facts: SnapshotFacts | EncryptedFacts = isPlain
       ? checkSnapshot(partial.path, half(progress, 1))
@@ -128,82 +111,6 @@ export async function downloadSnapshot(
     for (const signal of endingSignals) process.off(signal, interrupted);
     partial?.[Symbol.dispose]();
   }
-}
-
-/** Asks for the state of the job. Retries when the connection breaks. */
-async function pollJob(rest: RestClient, id: string): Promise<Job> {
-  for (let failures = 0; ; failures++) {
-    try {
-      return (await ask(rest, "GET", `/jobs/${id}`)) as Job;
-    } catch (error) {
-      if (!(error instanceof RestUnreachable) || failures === retriesMax) throw error;
-      await Bun.sleep(retryMs);
-    }
-  }
-}
-
-async function beginAtFirst(options: SaveOptions): Promise<{ readonly rest: RestClient; readonly job: Job }> {
-  const { authorization, tls, answerTimeoutMs: timeoutMs = answerTimeoutDefaultMs } = options;
-  const failures: string[] = [];
-  for (const endpoint of options.endpoints) {
-    const rest = new RestClient(endpoint, { authorization, tls, timeoutMs });
-    try {
-      return { rest, job: await begin(rest, options) };
-    } catch (error) {
-      if (!(error instanceof RestUnreachable)) throw error;
-      failures.push(error.message);
-    }
-  }
-  throw new Error(failures.join("; "));
-}
-
-/**
- * Starts a snapshot job. A server of release 0.1.0 always keeps a copy and rejects the field `keep`. In that case the
- * request is repeated without the field.
- */
-async function begin(rest: RestClient, { member, keep }: SaveOptions): Promise<Job> {
-  const wanted = member === undefined ? {} : { member };
-  if (keep) return ask(rest, "POST", "/snapshots", wanted);
-  try {
-    return await ask(rest, "POST", "/snapshots", { ...wanted, keep });
-  } catch (error) {
-    if (!(error instanceof Refused) || error.status !== badRequest) throw error;
-    return ask(rest, "POST", "/snapshots", wanted);
-  }
-}
-
-const badRequest = 400;
-
-/** Thrown when the server answers with an error status. */
-class Refused extends Error {
-  override readonly name = "Refused";
-
-  constructor(
-    readonly status: number,
-    message: string,
-  ) {
-    super(message);
-  }
-}
-
-/** Returns the body of a successful response, and throws for any other. */
-async function ask<Verb extends Method, Path extends PathOf<Verb>>(
-  rest: RestClient,
-  method: Verb,
-  path: Existing<Verb, Path>,
-  json?: unknown,
-): Promise<ResponseOf<Verb, Path>> {
-  const { status, text, body, problem } = await requestOperation(rest, method, path, json);
-  if (body !== undefined) return body;
-  const summary = `${method} ${path} at ${rest.endpoint} returned status ${status}`;
-  if (problem !== undefined) {
-    // The server's advice on logging in is written for HTTP clients.
-    const fix = loginAdviceOf({ status, problem }) ?? problem.fix;
-    const texts = [problem.detail, fix].filter((part) => typeof part === "string");
-    throw new Refused(status, `${summary}: ${joinSentences(...texts)}`.trimEnd());
-  }
-  const start = JSON.stringify(text.slice(0, 100).trim());
-  throw new Error(`${summary} ${start}; check that the endpoint is a Keelson member, not etcd or a proxy`);
 }
 
 async function write(pieces: AsyncIterable<Uint8Array>, to: PartialFile): Promise<void> {
@@ -234,31 +141,28 @@ async function* checked(
 
 /** Downloads a file, and resumes after a broken or stalled connection. Gives up after `retriesMax` retries without progress. */
 async function* download(
-  rest: RestClient,
+  remote: Remote,
+  client: RestClient,
   path: `/snapshots/${string}/content`,
   bytes: number,
-  timeoutMs: number,
   progress: Progress,
 ): AsyncIterable<Uint8Array> {
   let failures = 0;
   for (let offset = 0; offset < bytes;) {
     const before = offset;
     try {
-      const timer = new StallTimer();
-      const answer = await timer.within(timeoutMs, downloadFromOperation(rest, path, offset, timer.signal));
-      if (answer.status !== 206 || answer.body === null) {
-        throw new Error(
-          `the download failed with status ${answer.status}: ${await timer.within(timeoutMs, answer.text())}`,
-        );
-      }
-      for await (const piece of timer.chunksOf(answer, timeoutMs)) {
+      const request = { path, client, downloadFrom: offset, timeoutMinMs: answerTimeoutMs };
+      const { status, pieces } = await sendRequest(remote, { method: "GET", ...request });
+      if (status !== 206) throw new Error(`the download failed: expected HTTP 206, got ${status}`);
+      for await (const piece of pieces!) {
         yield piece;
         progress((offset += piece.length), bytes);
       }
       if (offset === before) throw new Error("the download ended early");
     } catch (error) {
       failures = offset > before ? 1 : failures + 1;
-      if (failures > retriesMax) throw error;
+      if (failures > retriesMax || (error instanceof RequestFailed && error.isFinal && error.status !== 429))
+        throw error;
       await Bun.sleep(retryMs);
     }
   }

@@ -37,7 +37,7 @@ test("no secret is printed", () => {
   expect(lines.error).toStartWith(`keelson snapshot: --token-file: ${tokens}: `);
   expect(lines.error).toContain("has several lines");
   const url = save("--endpoint", "http://admin:s3cret@127.0.0.1:1");
-  expect(url.error).toContain("http://***@127.0.0.1:1 cannot be reached");
+  expect(url.error).toContain("http://***@127.0.0.1:1: connection refused");
   for (const { code, error } of [lines, url]) {
     expect(code).toBe(1);
     expect(error).not.toContain("s3cret");

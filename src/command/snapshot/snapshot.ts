@@ -1,5 +1,5 @@
 /** The command `keelson snapshot` and its subcommands. */
-import type { RestOptions } from "../../client/rest-client";
+import type { ClientOptions } from "../../client/grpc-client";
 import { statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { DataKeys } from "../../base/crypto/data-keys";
@@ -9,7 +9,6 @@ import { ClientTlsSettings } from "../../config/client-tls";
 import { boolean, oneOf } from "../../config/flag-types";
 import { checkSnapshot, type Progress } from "../../storage/snapshot-file";
 import {
-  basicAuthorization,
   clientTlsFlags,
   connectionFlags,
   endpointDefault,
@@ -37,11 +36,11 @@ import {
 import { newMemberOf, raisingFlags, restoreFlags, skipHashCheckFlag, withRaise } from "./member-flags";
 import { requireEmpty, restore, type Restored, warnIfUnencrypted, warnOfLostRevocations } from "./restore";
 import { etcdQuotaWarning } from "./etcd-quota";
-import { save } from "./save";
+import { answerTimeoutMs, save } from "./save";
 import { holdsMemberData, restoreMemberData } from "./member-data";
 import { deleteCommand, downloadCommand, takeCommand, verifyStored } from "./stored";
 import { verify } from "./verify";
-import { clusterFlags } from "../inspect/remote";
+import { clusterFlags, Remote } from "../inspect/remote";
 
 const saveFlags = {
   ...reportFlags,
@@ -70,20 +69,13 @@ const saveCommand = command({
   async run({ arguments: [file], flags, say }) {
     const { member, keep = false } = flags;
     const recipients = recipientsOf(flags);
-    const authorization = await authorizationOf(flags);
+    const credentials = await credentialsOf(flags);
     const settings = new ClientTlsSettings(flags, process.env);
     const endpoints = endpointsOf(flags, settings.prefersTls);
-    const options = {
-      endpoints,
-      file,
-      authorization,
-      tls: settings.for(endpoints, say),
-      member,
-      keep,
-      recipients,
-    };
+    const tls = settings.for(endpoints, say);
+    const remote = new Remote({ endpoints, tls, ...credentials }, answerTimeoutMs, true);
     const { warning: ofPasswords, ...saved } = await withProgress(
-      (report) => save(options, report),
+      (report) => save(remote, { file, member, keep, recipients }, report),
       progressOf(flags),
     );
     printFacts(flags, { file, ...saved });
@@ -223,12 +215,11 @@ export const snapshotCommand: Command = {
   },
 };
 
-/** The Authorization header from the flags. --token-file takes precedence over --user. */
-async function authorizationOf(flags: SaveFlags): Promise<RestOptions["authorization"]> {
-  const token = flags.tokenFile === undefined ? undefined : followTokenFile(flags.tokenFile, "--token-file");
-  if (token !== undefined) return () => `Bearer ${token()}`;
+/** --token-file takes precedence over --user. */
+async function credentialsOf(flags: SaveFlags): Promise<Pick<ClientOptions, "token" | "login">> {
+  if (flags.tokenFile !== undefined) return { token: followTokenFile(flags.tokenFile, "--token-file") };
   const { user = process.env["ETCDCTL_USER"], password = process.env["ETCDCTL_PASSWORD"] } = flags;
-  return basicAuthorization(await readLogin(user, password));
+  return { login: await readLogin(user, password) };
 }
 
 function endpointsOf({ endpoint, endpoints }: SaveFlags, secure: boolean): readonly string[] {

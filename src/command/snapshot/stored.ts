@@ -11,11 +11,10 @@ import { printFacts, progressOf, type ReportFlags, reportFlags } from "../framew
 import { clusterFlags, Remote } from "../inspect/remote";
 import { bytes, safe } from "../inspect/screen";
 import { runJob } from "../rest-job";
-import { sendRequest } from "../rest-request";
+import { getBody, ignoreFailure, sendRequest } from "../rest-request";
 import { recipientFlags, recipientsOf } from "./age-files";
 import { downloadSnapshot, requireNewFile } from "./save";
 import { printResult, printTable, timeOf } from "../result";
-import { requestOperation } from "../rest-operations";
 
 type StoredFlags = ValuesOf<typeof clusterFlags> & ReportFlags;
 
@@ -64,8 +63,8 @@ export async function listStored(flags: StoredFlags, say: (line: string) => void
   if (flags.writeOut === "json") return printResult(flags, body);
   const { snapshots, silent } = body!;
   // Without a leader, the names may be unavailable. The list then shows IDs.
-  const named = await requestOperation(client, "GET", "/members?serializable=true");
-  const nameOf = (id: string) => safe(named.body?.members.find((one) => one.id === id)?.name || id);
+  const named = await getBody(remote, "/members?serializable=true", { client }).catch(ignoreFailure);
+  const nameOf = (id: string) => safe(named?.members.find((one) => one.id === id)?.name || id);
   if (snapshots.length === 0) printLines(["No stored snapshots."]);
   else
     printTable(
@@ -105,7 +104,7 @@ export const downloadCommand = command({
     const remote = await Remote.of(flags);
     const { client, body } = await sendRequest(remote, { method: "GET", path, timeoutMinMs });
     const facts = await withProgress(
-      (report) => downloadSnapshot(client, { ...body!, name }, { file, recipients }, report),
+      (report) => downloadSnapshot(remote, client, { ...body!, name }, { file, recipients }, report),
       progressOf(flags),
     );
     printFacts(flags, { file, ...facts });

@@ -60,6 +60,3 @@ export const undeleteFlags = {
 export const targetOnlyFlags = Object.keys({ ...searchFlags, ...intoFlags, ...confirmFlags });
 
 export type UndeleteCall = CallWith<typeof undeleteFlags, "[key]">;
-
-/** The first release whose members can undelete. */
-export const firstRelease = "0.8.0";

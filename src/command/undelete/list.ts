@@ -10,7 +10,7 @@ import { safe } from "../inspect/screen";
 import { getBody } from "../rest-request";
 import { printResult, printTable, timeOf } from "../result";
 import { writerText } from "../writer-text";
-import { firstRelease, targetOnlyFlags, type UndeleteCall } from "./flags";
+import { targetOnlyFlags, type UndeleteCall } from "./flags";
 import { targetTextOf } from "./preview-lines";
 
 const rowsMax = 100;
@@ -23,7 +23,6 @@ export async function listDeletions({ flags, line }: UndeleteCall): Promise<void
     );
   if (flags.limit > rowsMax) throw new BadUsage(`--limit: the list has at most ${rowsMax} rows`);
   const list = await getBody(await Remote.of(flags), withQuery("/deletions", { limit: flags.limit }), {
-    since: firstRelease,
     timeoutMinMs: destinationTimeoutMs,
   });
   if (flags.writeOut === "json") return printResult(flags, list);
@@ -34,7 +33,10 @@ export async function listDeletions({ flags, line }: UndeleteCall): Promise<void
         { head: "DELETED", cell: (row) => safe(targetTextOf(row)) },
         { head: "KEYS", right: true, cell: ({ keys }) => countOf(keys) },
         { head: "WRITER", cell: ({ writer }) => safe((writer && writerText(writer)) || "-") },
-        { head: "TO UNDO", cell: ({ command }) => safe(command ?? "-") },
+        {
+          head: "TO UNDO",
+          cell: ({ command, missing }) => (missing === 0 ? "(already recreated)" : safe(command ?? "-")),
+        },
       ],
       list.deletions,
       { isWhole: true },

@@ -46,12 +46,16 @@ export function previewLines(
   { deletion, counts, create, skipped, cautions, notes }: Plan,
   into: string | undefined,
 ): string[] {
-  const { revision, time, writer, exact } = deletion;
+  const { revision, time, writer, exact, omitted = [] } = deletion;
   const keysIfAny = (count: number): string | undefined => (count === 0 ? undefined : plural(count, "key"));
   const namesRevision = origin === "history" || /revision (\d+)/.exec(source)?.[1] === revision;
   return [
     ...factLines([
       ["Undelete", targetTextOf(deletion)],
+      [
+        "Not included",
+        omitted[0] && `an earlier deletion of ${plural(omitted[0].keys, "key")}; see the warning below`,
+      ],
       ["Deletion began", time && timeOf(time)],
       ["Deleted by", (writer && writerText(writer)) || undefined],
       ["Source", namesRevision ? source : `${source} (revision ${revision})`],

@@ -17,7 +17,7 @@ import { safe } from "../inspect/screen";
 import { finishCommandOf } from "../restore/finish-command";
 import { findKept, OpenPreview, runNameOf, skippedExitCode, startOpening } from "../restore/open-preview";
 import { type Destination, ownCluster, type Plan } from "./destination";
-import { firstRelease, type UndeleteCall, undeleteFlags } from "./flags";
+import { type UndeleteCall, undeleteFlags } from "./flags";
 import { intoConnection, intoCredentialNames } from "./into-flags";
 import { IntoSource } from "./into-source";
 import { listDeletions } from "./list";
@@ -70,7 +70,6 @@ export const undeleteCommand = command({
         series: flags.series,
       },
       headers: identityHeaders(flags, remote, say),
-      since: firstRelease,
       client: kept?.client ?? destination.member,
     }).catch(withFlagAdvice);
     await using open = new OpenPreview(remote, opening, flags);

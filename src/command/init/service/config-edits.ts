@@ -35,7 +35,7 @@ export function configEdits(
   copies: readonly Copy[],
 ): ConfigEdits {
   const record = recordLine.exec(text ?? "")?.[0];
-  // Release 0.5.0 converted configuration files without recording their settings.
+  // `copies.json` can list a converted file whose settings were not recorded, if release 0.5.0 installed the service.
   const isFirstFile = record === undefined && !copies.some((copy) => copy.isConverted);
   if (file === undefined || isFirstFile) return { kept: installed, unedited: [], overridden: [] };
   // Without a record, any difference may be a later setting.

@@ -20,7 +20,7 @@ export interface CopiedFile {
 export interface Copy {
   readonly variable: string;
   readonly path: string;
-  /** Undefined if release 0.5.0 may have made the copy, which kept no record. */
+  /** Undefined in the entries that later installers added for the copies of release 0.5.0, which kept no record. */
   readonly original?: string;
   readonly files: readonly CopiedFile[];
   /** Optional files that the original directory did not have. */

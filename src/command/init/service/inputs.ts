@@ -60,16 +60,8 @@ const differs = ({ path, checksum }: CopiedFile): boolean =>
   existsSync(path) && checksumOf(readFileSync(path)) !== checksum;
 
 /** The recorded copies, without those that `given` names itself: the operator maintains these in /etc/keelson. */
-export function knownCopies(installed: Variables, given: Variables): Copy[] {
-  if (existsSync(paths.copies) || !existsSync(paths.dropIn))
-    return readCopies().filter(
-      (copy) => existsSync(copy.path) && (copy.isConverted || !isInUse(copy, given)),
-    );
-  const unrecorded = filesIn(installed)
-    .map((file) => ({ ...file, files: [] }))
-    .filter((copy) => isInstalled(copy) && !isNeverReplaced(copy.variable) && !isInUse(copy, given));
-  // Release 0.5.0 may also have converted a configuration file.
-  return existsSync(paths.environment) ? [...unrecorded, { ...converted, files: [] }] : [];
+export function knownCopies(given: Variables): Copy[] {
+  return readCopies().filter((copy) => existsSync(copy.path) && (copy.isConverted || !isInUse(copy, given)));
 }
 
 /** Warns of the outdated copies that this run does not replace. Returns the files that it can update. */

@@ -184,7 +184,7 @@ interface ServiceSettings {
 
 function surveySettings(machine: MachineFacts, warn: Warn): ServiceSettings {
   const { installed, flags, adopted } = machine;
-  const copies = knownCopies(installed, flags.variables);
+  const copies = knownCopies(flags.variables);
   const { given, variables, warnings } = mergeSettings(machine, copies);
   for (const warning of warnings) warn(warning);
   const changed = changedFiles(installed, copies, given, warn);

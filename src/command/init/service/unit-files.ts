@@ -7,10 +7,10 @@ import type { Warn } from "./settings";
 import type { MachineSurvey } from "./survey";
 import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
-/** Checksum prefixes of the released unit files: 0.3.0, 0.4.0 (unchanged in 0.5.0), 0.6.0 and 0.7.0. */
-const releasedUnits = /^(?:3ddb2630473d5064|9ddb38175bacafeb|2a75a27f4e0b0535|ff03f9bfff70cdf3)/;
+/** The start of the checksum of the previous release's unit. */
+const releasedUnit = "ff03f9bfff70cdf3";
 
-export const isReleasedUnit = (text: string): boolean => releasedUnits.test(checksumOf(text));
+export const isReleasedUnit = (text: string): boolean => checksumOf(text).startsWith(releasedUnit);
 
 const copiesDropIn = `[Unit]
 Wants=keelson-copies.service keelson-copies.timer

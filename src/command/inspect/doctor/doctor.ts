@@ -6,6 +6,7 @@ import { directory, file, flag, type ValuesOf } from "../../framework/flag";
 import { keyFlags, masterKeysOf } from "../../key-flags";
 import { exitCodes, formOf, inspectConventions, printInForm } from "../conventions";
 import { Remote, remoteFlags } from "../remote";
+import { survey } from "../survey";
 import { hanging, type Screen } from "../../framework/screen";
 import { counted, safe } from "../screen";
 import { examineCluster, type Finding, findingOf, severityOf, triaged } from "../../../service/status/doctor";
@@ -58,7 +59,7 @@ async function examine(flags: ValuesOf<typeof doctorFlags>, folder = flags.dataD
     return (await examineDirectory(serverFlags, flags.configFile !== undefined)).map(findingOf);
   }
   const remote = await Remote.of(flags);
-  const survey = await remote.survey("?machines=true").catch(({ message, exitCode }: Failure) => {
+  const found = await survey(remote, "?machines=true").catch(({ message, exitCode }: Failure) => {
     throw new Failure(
       exitCodes.down,
       exitCode === exitCodes.down
@@ -66,7 +67,7 @@ async function examine(flags: ValuesOf<typeof doctorFlags>, folder = flags.dataD
         : message,
     );
   });
-  return examineCluster(survey);
+  return examineCluster(found);
 }
 
 export const doctorCommand = command({

@@ -7,12 +7,13 @@ import { boolean, oneOf } from "../../../config/flag-types";
 import { command } from "../../framework/command-line";
 import { flag, textAs } from "../../framework/flag";
 import { exitCodes, formOf, inspectConventions, printInForm } from "../conventions";
-import { groupedByCause, Remote, remoteFlags, timerDuration } from "../remote";
+import { Remote, remoteFlags, timerDuration } from "../remote";
+import { survey, withExitCode } from "../survey";
 import { isTerminal } from "../../framework/output";
 import { type Screen, table } from "../../framework/screen";
 import { safe } from "../screen";
 import { nameOf } from "../members";
-import { getBody } from "../../rest-request";
+import { getBody, groupedByCause, keepFailure } from "../../rest-request";
 import { informalTime } from "../../history-point";
 import { formatTime } from "../../../base/text/time";
 import { metricLines } from "./metrics";
@@ -88,9 +89,12 @@ export const topCommand = command({
     const remote = await Remote.of(flags);
     const queryOf = (window: WindowName, member: string | undefined): `?${string}` =>
       `?window=${window}${member === undefined ? "" : `&member=${member}`}`;
+    const withMembers = { requiredField: "members" };
     const activityOf = (window: WindowName, member: string | undefined) =>
-      remote.get(`/activity${queryOf(window, member)}`);
-    const { overview, problems } = await remote.survey();
+      getBody(remote, `/activity${queryOf(window, member)}`, withMembers).catch((error: unknown) => {
+        throw withExitCode([keepFailure(error)]);
+      });
+    const { overview, problems } = await survey(remote);
     for (const problem of groupedByCause(problems)) say(safe(problem));
     const member = flags.member === undefined ? undefined : memberId(overview, flags.member);
     if (flags.metrics === true) {
@@ -124,7 +128,7 @@ export const topCommand = command({
     );
     const read = async (): Promise<Reading> => {
       const [latest, activity] = await Promise.all([
-        remote.get("/overview"),
+        getBody(remote, "/overview", withMembers),
         activityOf(panel.window, panel.member),
       ]);
       return { overview: latest, activity };

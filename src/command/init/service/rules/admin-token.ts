@@ -49,8 +49,8 @@ export function decideTokenUpdate(facts: TokenFacts): CopyVerdict {
 }
 
 /**
- * The placeholder is a comment, because a member does not start with an empty token file. It has a random part, because
- * release 0.5.0 would accept it as a token. It counts as an edit of the copy only if it replaces an edited copy.
+ * The placeholder is a comment, because a member does not start with an empty token file. It counts as an edit of the
+ * copy only if it replaces an edited copy. The random part keeps it from matching the recorded checksum of an earlier one.
  */
 export const placeholderOf = (randomId: string): string => `#disabled-${randomId}\n`;
 const isPlaceholder = (content: Buffer): boolean => /^#disabled-\S+\n$/.test(String(content));
