@@ -33,7 +33,7 @@ export interface VoterSite {
 export function runsOnCopies(all: readonly Progress[], voters: readonly VoterSite[]): boolean | undefined {
   const isKnown = ({ member }: VoterSite) =>
     all.some(({ directories }) => directories?.[member] !== undefined);
-  // A member that reports no site is being upgraded.
+  // A member of release 0.8.0 reports no site.
   const hasStayed = ({ member, site }: VoterSite) =>
     site === undefined || all.some((one) => isAt(one, member, site));
   const responding = voters.filter(({ hasResponded }) => hasResponded);

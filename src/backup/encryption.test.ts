@@ -186,11 +186,8 @@ test("a backup of an earlier release, whose log may have other recipients, is fo
   expect((await cluster.contents()).backups.map((one) => one.revision)).toEqual([3, 2]);
 });
 
-test("an unencrypted upload stops when recipients are set, and a blocked leader uploads nothing", async () => {
-  const cluster = Object.assign(new TestCluster(), { uploadProblem: "upgrade" as string | undefined });
-  await cluster.elect().tick();
-  expect([cluster.files.size, cluster.warnings]).toEqual([0, ["backup failed"]]);
-  cluster.uploadProblem = undefined;
+test("an unencrypted upload stops when recipients are set", async () => {
+  const cluster = new TestCluster();
   cluster.step = () => cluster.progress?.claims && (cluster.recipients = [first.recipient]);
   const runner = cluster.elect();
   await runner.tick();

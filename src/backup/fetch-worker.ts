@@ -1,4 +1,4 @@
-/** The Worker in which a server runs `fetchSnapshot` and `verifyPlan`, so that its event loop is not blocked. */
+/** The Worker in which a server runs `fetchDatabase` and `verifyPlan`, so that its event loop is not blocked. */
 import { mkdirSync, rmSync } from "node:fs";
 import type { Revision } from "../base/ids";
 import type { ReportProgress } from "../base/ports";
@@ -6,25 +6,24 @@ import { answerJobs } from "../storage/jobs/job-thread";
 import { Pace } from "../storage/jobs/pace";
 import { hasEncryptedFiles } from "./encryption";
 import { restoreWithFallback } from "./fallback";
-import { type DatabaseFacts, fetchDatabase, fetchSnapshot } from "./fetch";
+import { type DatabaseFacts, fetchDatabase } from "./fetch";
 import type { RestorePlan } from "./restore-plan";
 import { verifyPlan } from "./verify";
 import { guardedStore, type WorkerAccess } from "./worker-store";
 
 export interface Fetched {
   readonly revision: Revision;
-  /** Present if the file is a state database. */
-  readonly facts?: DatabaseFacts;
+  readonly facts: DatabaseFacts;
   readonly warnings: readonly string[];
 }
 
 export interface FetchJob extends WorkerAccess {
   readonly kind: "fetch" | "verify";
   readonly plan: RestorePlan;
-  /** The snapshot file to write, or the temporary folder of a verification. */
+  /** The state database to write, or the temporary folder of a verification. */
   readonly path: string;
-  /** If set, a fetch writes a state database instead of a snapshot file. */
-  readonly database?: { readonly compression: boolean };
+  /** Whether a fetch compresses the rows. */
+  readonly compression?: boolean;
   /** Set if nobody waits for the job. It then pauses regularly. */
   readonly isBackground?: boolean;
 }
@@ -47,8 +46,7 @@ answerJobs<FetchJob>(async (job, tell, unwanted) => {
       return await verifyPlan(store, plan, path, progress);
     }
     const { result, warnings } = await restoreWithFallback(store, plan, async (tried) => {
-      if (job.database === undefined) return { revision: await fetchSnapshot(store, tried, path, progress) };
-      const facts = await fetchDatabase(store, tried, path, progress, job.database.compression);
+      const facts = await fetchDatabase(store, tried, path, progress, job.compression === true);
       return { revision: facts.revision, facts };
     });
     const exposure =

@@ -199,7 +199,7 @@ export function judgeDestination(facts: DestinationFacts): DestinationHealth {
       problem,
       dueAtMs: nowMs,
     };
-  const unrestorable = restoreProblem(facts) !== undefined;
+  const unrestorable = restoreProblem(facts) !== undefined || hasNewestFailedVerification(facts);
   const failure = failureText(facts);
   // Nothing has failed while a backup closes a gap. If it takes too long, the recovery point becomes overdue.
   const isClosingGap = failure === gapProblem;
@@ -242,6 +242,11 @@ function failureText(facts: DestinationFacts): string {
 function restoreProblem({ progress }: DestinationFacts): string | undefined {
   if (progress === undefined) return undefined;
   return progress.checkProblem ?? lossOf(progress);
+}
+
+/** A failed verification overrides a passed periodic check, which reads less, until there is a newer backup. */
+function hasNewestFailedVerification({ progress, failedVerification }: DestinationFacts): boolean {
+  return (failedVerification?.atMs ?? -Infinity) >= (progress?.newest?.takenAtMs ?? Infinity);
 }
 
 function writeProblem({ progress, schedule }: DestinationFacts): string | undefined {

@@ -61,8 +61,6 @@ export interface Leader {
   inheritRecipients(last: LastRecipients, isTrusted: boolean): Promise<void>;
   /** Records the given recipients as replaced, except those in use. Release 0.5.0 kept no such record. */
   rememberReplaced(checksums: number[]): Promise<void>;
-  /** Returns the reason why this member must not upload anything now, or undefined if it may upload. */
-  uploadProblem(): string | undefined;
   progress(): Progress | undefined;
   /**
    * Stores the progress through Raft, as a compare-and-swap: rejects if another update is applied first.

@@ -12,11 +12,7 @@ import { StateHashShape } from "./state-hash";
 
 /** The format version of manifests and log segments. */
 export const backupFormat = 1;
-/**
- * The format number in the manifest of an encrypted backup. The encrypted snapshot is still named NAME.db, so that
- * release 0.2.0 finds the backup and reports that its format is too new. With another file name, that release would
- * overlook the backup and restore an older one as the newest.
- */
+/** The format number in the manifest of an encrypted backup. The encrypted snapshot is still named NAME.db. */
 const encryptedFormat = 2;
 
 const Count = Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER });

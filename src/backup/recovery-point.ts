@@ -16,7 +16,7 @@ const firstReportMs = 10_000;
 const checkAgeMsMax = 3_600_000;
 
 /** The age above which an archive with this log interval is overdue. */
-export const archiveAgeLimitMs = (intervalMs: number): number => intervalMs + Math.max(intervalMs, lateMsMin);
+const archiveAgeLimitMs = (intervalMs: number): number => intervalMs + Math.max(intervalMs, lateMsMin);
 
 /** What the leader reports about a destination. */
 interface Report {

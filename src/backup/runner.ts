@@ -5,7 +5,6 @@ import { seriesLeaseLevel } from "../base/feature-level";
 import type { ReportProgress } from "../base/ports";
 import type { BackupSchedule } from "../destination/options";
 import { Archiver } from "./archiver";
-import { BackupError } from "../destination/backup-error";
 import { type Catalog, orphansOf } from "./catalog";
 import { withEnds, withLeases } from "./chain";
 import { Checker } from "./checker";
@@ -429,8 +428,6 @@ export class Runner {
     const { leader } = this;
     try {
       await leader.clockChecked();
-      const uploadProblem = work === "check" ? undefined : leader.uploadProblem();
-      if (uploadProblem !== undefined) throw new BackupError("unavailable", uploadProblem);
       const result = await run();
       this.#backoffs.delete(work);
       if (work !== "archive") this.#confirmedAtMs = leader.monotonicMs();

@@ -1,8 +1,8 @@
 /**
  * A segment is a file of the log archive. It holds consecutive committed entries. The file is gzipped, and gzip's CRC
  * detects damage. The content begins with the line `keelson-log <format> <path>`. Each entry follows as: term (8
- * bytes), data length (4 bytes), data. A hash of the store and the digest may be in gzip's comment field, which older
- * releases skip. An encrypted segment is that file inside an age file.
+ * bytes), data length (4 bytes), data. A hash of the store and the digest may be in gzip's comment field.
+ * An encrypted segment is that file inside an age file.
  */
 import { promisify } from "node:util";
 import { gunzip, gzip } from "node:zlib";

@@ -46,7 +46,6 @@ export class TestCluster {
     setAtMs: 0,
   };
   readonly #revisionsBeforeRestores = new Map<number, number>();
-  uploadProblem: string | undefined;
   /** Runs before each access to the destination or the cluster. */
   step: (what: string) => unknown = () => {};
 
@@ -180,7 +179,6 @@ export class TestCluster {
       recipientChanges: () => this.#stored.recipientChanges ?? 0,
       rememberReplaced: async () => {},
       inheritRecipients: async () => {},
-      uploadProblem: () => this.uploadProblem,
       progress: () => this.progress,
       save: async (progress) => {
         await confirm();

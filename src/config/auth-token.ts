@@ -48,7 +48,7 @@ export const authToken = custom("simple|jwt,...", (value, warn): JwtFiles | unde
   return { method, publicKeyFile: options.get("pub-key"), privateKeyFile: options.get("priv-key"), ttlMs };
 });
 
-/** etcd refuses malformed and repeated options. Earlier releases of Keelson started with them, so they only warn. */
+/** As in etcd, a malformed or repeated option is an error, and an unknown one is a warning. */
 function optionsOf(
   parts: readonly string[],
   warn: ((remark: string) => void) | undefined,
@@ -56,15 +56,13 @@ function optionsOf(
   const options = new Map<string, string>();
   for (const part of parts) {
     const equals = part.indexOf("=");
+    if (equals === -1) throw new BadValue(`the option "${part}" has no "="; use name=value, or remove it`);
     const name = part.slice(0, equals);
-    if (equals === -1) warn?.(`the option "${part}" is ignored because it has no "="; use name=value`);
-    else if (!optionNames.includes(name))
+    if (options.has(name))
+      throw new BadValue(`the option "${name}" is specified more than once; specify it once`);
+    if (!optionNames.includes(name))
       warn?.(`the unknown option "${name}" is ignored; the options are ${optionNames.join(", ")}`);
-    else {
-      if (options.has(name))
-        warn?.(`the option "${name}" is specified more than once; the last value is used`);
-      options.set(name, part.slice(equals + 1));
-    }
+    options.set(name, part.slice(equals + 1));
   }
   return options;
 }

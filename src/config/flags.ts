@@ -3,7 +3,6 @@
  * compatibility list all use it. Names and defaults are those of etcd 3.6.
  */
 import { isIP } from "node:net";
-import { heldLevelMin } from "../base/feature-level";
 import { parseDurationMs } from "../base/text/duration";
 import { keepDefault, logIntervalDefault } from "./backups/schedule";
 import { authToken } from "./auth-token";
@@ -93,13 +92,7 @@ const heldLevel = custom(
   (value) => {
     if (!/^\d{1,6}$/.test(value))
       throw new BadValue(`"${value}" is not a feature level; use the number that keelson status shows`);
-    const level = Number(value);
-    if (level === 0) return undefined;
-    if (level < heldLevelMin)
-      throw new BadValue(
-        `level ${level} cannot be held; use ${heldLevelMin} or higher, or remove the setting`,
-      );
-    return level;
+    return Number(value) || undefined;
   },
   true,
 );
@@ -731,7 +724,7 @@ const flags = {
   "apply-file": security(
     text,
     "",
-    'setup file to apply at startup before serving clients, in the format of "keelson apply"',
+    'setup file to apply once a majority of the voting members run with it, in the format of "keelson apply"',
   ),
   secure: security(
     boolean,

@@ -16,7 +16,6 @@ test.each([
   ["0.7.0", "use the number that keelson status shows"],
   ["-1", "is not a feature level"],
   ["true", "is not a feature level"],
-  ["6", "use 7 or higher"],
 ])("KEELSON_HOLD_FEATURE_LEVEL=%s is refused", (value, advice) => {
   const line = expect.stringMatching(`KEELSON_HOLD_FEATURE_LEVEL.*${advice}`);
   expect(parse(value)).toMatchObject({ kind: "refused", line });

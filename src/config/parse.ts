@@ -2,7 +2,7 @@
 import { readArguments } from "./arguments";
 import { buildOptions } from "./complete-options";
 import { openConfigFile } from "./config-file";
-import { type FlagName, isOwnFlag } from "./flags";
+import { isOwnFlag } from "./flags";
 import { refuseMissingFeatures } from "./missing-features";
 import { refuseIgnoredProtections } from "./rules/protections";
 import type { ServerOptions } from "./server-options";
@@ -130,29 +130,6 @@ function mergeSources(
 }
 
 /**
- * Flags that have no effect without another one. Beside a configuration file that is only a warning, because 0.3.0
- * ignored them there. Flags that protect a port or the data are not listed, and remain errors.
- */
-const dependentFlags = new Map<FlagName, readonly FlagName[]>([
-  ["peers", ["cluster-size", "force-new-cluster-on"]],
-  [
-    "join",
-    [
-      "join-user",
-      "join-password-file",
-      "join-as-learner",
-      "cacert",
-      "cert",
-      "key",
-      "insecure-skip-tls-verify",
-    ],
-  ],
-  ["listen-client-http-urls", ["http-client-cert-auth"]],
-  ["backup-schedule", ["backup-to", "backup-keep", "backup-log-interval", "backup-max-age"]],
-  ["restore-from", ["restore-series", "restore-backup", "restore-to-revision"]],
-]);
-
-/**
  * As in etcd, a configuration file replaces all of etcd's flags and variables, and a warning names each. Keelson's own
  * settings apply unless the file sets them.
  */
@@ -178,20 +155,8 @@ function withConfigFile(configFile: Setting, fromFlags: Settings, fromVariables:
     if (flag !== undefined && !isPreset)
       ignored.push({ flag, text, problem: `${warning}; set ${flag} in that file, or remove ${shownAs}` });
   }
-  const byFlag = new Map([...fromFile.byFlag, ...own.byFlag]);
-  for (const [required, dependents] of dependentFlags) {
-    if (byFlag.get(required)?.text) continue;
-    // The file's restore would go to another point than the flags ask for.
-    if (required === "restore-from" && byFlag.has("restore-from-file")) continue;
-    for (const name of dependents) {
-      const setting = own.byFlag.get(name);
-      if (!setting?.text) continue;
-      byFlag.delete(name);
-      warnings.push(`${setting.shownAs} has no effect without --${required}`);
-    }
-  }
   return {
-    byFlag,
+    byFlag: new Map([...fromFile.byFlag, ...own.byFlag]),
     warnings: [...fromFile.warnings, ...warnings, ...own.warnings],
     ignored: [...fromFile.ignored, ...ignored, ...own.ignored],
   };

@@ -1,12 +1,12 @@
-/** The flag `--apply-file`: reads the file before the member starts, and applies it before clients are served. */
+/** Reads `--apply-file` before the member starts, and starts reconciling it and the backup flags. */
 import type { Logger } from "../base/log";
 import { BadUsage } from "../config/bad-usage";
 import type { ServerOptions } from "../config/server-options";
 import type { Member } from "../member/member";
-import type { Setup } from "../service/setup/setup";
+import { applyFileWarnings, type Setup } from "../service/setup/setup";
 import { openApplyFile } from "../service/setup/setup-file";
-import type { SetupService } from "../service/setup/setup-service";
-import { StartupApply } from "../service/setup/startup";
+import { type FileOnDisk, Reconciler, type ReconcilerParts } from "../service/setup/startup/reconciler";
+import { sourcesOf } from "../service/setup/startup/sources";
 import { BootstrapError } from "../bootstrap/choose-bootstrap";
 import type { StartFiles } from "./start-files/start-files";
 
@@ -15,7 +15,6 @@ export class ApplyFile {
   #released: Member | undefined;
 
   private constructor(
-    private readonly path: string,
     readonly setup: Setup,
     private readonly files: StartFiles,
     /** The absolute paths of the password files that it names. */
@@ -30,7 +29,9 @@ export class ApplyFile {
         warn: (warning) => log.warn(warning),
         beforeRead: (path) => passwordFiles.push(path),
       });
-      return setup && new ApplyFile(options.applyFile!, setup, files, passwordFiles);
+      if (setup === undefined) return undefined;
+      for (const text of applyFileWarnings(setup)) log.warn(text, { file: options.applyFile });
+      return new ApplyFile(setup, files, passwordFiles);
     } catch (error) {
       throw error instanceof BadUsage ? new BootstrapError(error.message) : error;
     }
@@ -41,21 +42,27 @@ export class ApplyFile {
     return this.files.setupFile?.setup ?? this.setup;
   }
 
-  /** Resolves when the member may serve clients. Calls `waiting` repeatedly until then. */
-  async apply(member: Member, service: SetupService, log: Logger, waiting: () => void): Promise<void> {
-    const { path, setup } = this;
-    await new StartupApply({
-      member,
-      service,
-      log,
-      path,
-      setup,
-      onDisk: () => this.files.setupFile,
-    }).allowsClients(waiting);
+  get fileOnDisk(): FileOnDisk | undefined {
+    const found = this.files.setupFile;
+    return found && { isEdited: !Bun.deepEquals(this.onDisk, this.setup), problem: found.problem };
+  }
+
+  /** Call this once the member has finished waiting for the file. Readiness checks report the wait until then. */
+  release(member: Member): void {
     this.#released = member;
   }
 
   isPendingFor(member: Member): boolean {
     return this.#released !== member;
   }
+}
+
+interface SetupParts extends Omit<ReconcilerParts, "onDisk"> {
+  readonly options: ServerOptions;
+  readonly ports: { readonly applyFile: ApplyFile | undefined };
+}
+
+export function startReconcilers({ options, ports: { applyFile }, ...parts }: SetupParts): Reconciler[] {
+  const onDisk = () => applyFile?.fileOnDisk;
+  return sourcesOf(applyFile?.setup, options).map((source) => new Reconciler({ ...parts, onDisk }, source));
 }

@@ -15,6 +15,7 @@ import { awaitCurrentState } from "../service/auth/current-state";
 import { type JwtOptions, tokenKeyOf } from "../service/auth/jwt";
 import { warnOfReusedNames } from "../service/auth/reused-names";
 import { RequiredAuthentication } from "../service/setup/required-authentication";
+import { startReconcilers } from "./apply-file";
 import { auditSteps } from "../service/managed/audit";
 import { Sampler } from "../service/status/activity/sampler";
 import { deploymentOf } from "../service/deployment/advice";
@@ -86,6 +87,8 @@ interface ClientApiParts extends HttpApiBasics {
   readonly measures: Measures;
   /** Resolves when the member has published itself to the cluster. Undefined if it already has. */
   readonly becomesReady: Promise<void> | undefined;
+  /** Whether this process has founded the cluster. */
+  readonly isFounder: boolean;
 }
 
 export async function openClientApis(parts: ClientApiParts): Promise<Server> {
@@ -110,8 +113,9 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
   await standby.begin(() => ends.progressed?.());
   if (access.isRequired)
     await new RequiredAuthentication(member, services.setup, log).enabled(() => ends.progressed?.());
-  // Before the backup scheduler starts: a restored cluster must not follow a schedule that the file replaces.
-  await ports.applyFile?.apply(member, services.setup, log, () => ends.progressed?.());
+  const reconcilers = startReconcilers({ ...parts, service: services.setup });
+  for (const reconciler of reconcilers) await reconciler.allowsClients(() => ends.progressed?.());
+  ports.applyFile?.release(member);
   await refuseServingWithRootPassword(options, member, parts.becomesReady);
   void standby.run();
   // A standby writes its token at the first use, and the operator needs it before that.
@@ -155,6 +159,7 @@ export async function openClientApis(parts: ClientApiParts): Promise<Server> {
     },
     guard,
     guardedDestinations: () => guardedDestinations(options, ports.applyFile?.onDisk),
+    setupSettled: Promise.all(reconcilers.map((reconciler) => reconciler.settled())),
     passwordFiles: ports.applyFile?.passwordFiles,
   });
 

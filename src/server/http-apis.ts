@@ -50,6 +50,7 @@ import { consoleMeter, type MeterParts, restMeter } from "./request-meter";
 import type { Services } from "./services";
 import type { AuditLog } from "../service/audit/audit-log";
 import { AuditReader } from "../service/audit/audit-reader";
+import { JobAudit } from "../service/audit/job-audit";
 import type { AuthService } from "../service/auth/auth";
 import { RevocationService } from "../service/auth/revocation";
 import { RightsService } from "../service/auth/rights";
@@ -84,6 +85,8 @@ interface HttpApiParts extends HttpApiBasics {
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
   readonly guardedDestinations: () => readonly string[];
+  /** Resolves when the setup file and the backup flags are in effect, or are known to wait. */
+  readonly setupSettled: Promise<unknown>;
   readonly guard: StandbyGuard;
 }
 
@@ -110,7 +113,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const checkIssuers = () => services.issuers.check();
   const backups = startBackups(
     member,
-    { ...options, guarded: parts.guardedDestinations },
+    { ...options, guarded: parts.guardedDestinations, settled: parts.setupSettled },
     log,
     parts.metrics,
   );
@@ -129,7 +132,8 @@ export function createHttpApis(parts: HttpApiParts) {
     activity,
   );
   showConditions(parts.metrics, () => status.scrapedConditions());
-  const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs);
+  const audit = new JobAudit(parts.audit);
+  const jobs = new Jobs(`${hex16(member.id)}-${Date.now().toString(36)}`, wallMs, audit);
   const restores = new Restores(member, jobs);
   const requiresAuth = options.managed?.isSecure === true;
   const keyRestores = new KeyRestores(member, jobs);
@@ -153,6 +157,7 @@ export function createHttpApis(parts: HttpApiParts) {
     browser: new KeyBrowser(member),
     rights: new RightsService(member),
     auth: parts.auth,
+    audit,
     auditReader: new AuditReader(member, parts.audit, auditFileOf(options), readLogTail),
     ttlLeases: new TtlLeases(member, services.lease),
     status,
@@ -175,7 +180,7 @@ export function createHttpApis(parts: HttpApiParts) {
   const rest = new HttpRestHandler(
     new RestApi({
       services: restServices,
-      audit: parts.audit,
+      audit,
       alarms: () => member.alarms(),
       log,
       admission,
@@ -261,7 +266,7 @@ function reportPriorityTransfers(member: Member, audit: Audit, metrics: Metrics,
 /** Starts scheduled backups with their metrics. */
 function startBackups(
   member: Member,
-  options: ServerOptions & { readonly guarded: () => readonly string[] },
+  options: ServerOptions & { readonly guarded: () => readonly string[]; readonly settled: Promise<unknown> },
   log: Logger,
   metrics: Metrics,
 ): Backups {

@@ -108,7 +108,7 @@ export function bootstrapIo(options: ServerOptions, log: Logger, disk: Disk): Bo
     addresses,
     findInitialCluster,
     call: callsAs(options.joinLogin, joinTls, (warning) => log.warn(warning)),
-    askPeers: (urls, timeoutMs, needsId) => askPeers(urls, timeoutMs, peerTls, needsId),
+    askPeers: (urls, timeoutMs) => askPeers(urls, timeoutMs, peerTls),
     pause: (durationMs) => new Promise((resolve) => void systemClock.after(durationMs, resolve)),
     waiting: (reason, fields) =>
       throttled.run(reason, (suppressed) => log.warn(reason, { ...fields, suppressed })),

@@ -7,6 +7,7 @@ import type { Founding } from "../member/membership/bootstrap";
 import { readJoinPlan, writeJoinPlan } from "../member/membership/join-plan";
 import { replayed } from "../member/membership/publication";
 import { Member } from "../member/member";
+import { foundingTerm } from "../member/membership/bootstrap";
 import type { Disk } from "../base/ports";
 import { systemClock, systemRng } from "../base/system";
 import { showEncryption, showFeatures, showManaged, showQuotas, showScheduling } from "../metrics/features";
@@ -35,6 +36,7 @@ import { bindServerPorts, type ServerPorts } from "./ports";
 import { latencyHistogram } from "./request-meter";
 import { openRestoreIo } from "./restore-from/open";
 import { restoreSingleMember } from "./restore-from/single-member";
+import { refusalOfLowHold } from "./low-hold";
 import { refuseNewClusterWithRootPassword } from "./root-password";
 import { withCopyAdvice } from "../bootstrap/restore-advice";
 import { LogDamagedError } from "../storage/wal/errors";
@@ -76,8 +78,8 @@ export async function withHost<Result>(
   secretFile?: SecretFile,
 ): Promise<Result> {
   const secrets = secretFile?.cas;
-  const downgrade = downgradeProblem(options);
-  if (downgrade !== undefined) throw new BootstrapError(downgrade);
+  const refusal = downgradeProblem(options) ?? refusalOfLowHold(options);
+  if (refusal !== undefined) throw new BootstrapError(refusal);
   refuseNewClusterWithRootPassword(options);
   const log = withRecentLines(output, () => systemClock.wallMs());
   // With --unsafe-no-fsync, syncs do nothing, and a power failure can lose acknowledged writes. Meant for
@@ -229,6 +231,7 @@ export async function serveMember(
   for (const files of ports.startFiles) files.follow(member);
   const latency = latencyHistogram();
   const committed = member.raft.status().commit;
+  const isFounder = member.raft.briefStatus().lastTerm === foundingTerm;
   try {
     sampleMember(metrics, member);
     showFeatures(metrics, options);
@@ -266,6 +269,7 @@ export async function serveMember(
       latency,
       measures,
       becomesReady,
+      isFounder,
     });
     keepAddress(member, peerUrlsSaid(options), {
       managed: addressIo,

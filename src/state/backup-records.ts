@@ -25,17 +25,12 @@ const StoredScheduleShape = Type.Object({
   /** Absent while backups are off. */
   schedule: optional(ScheduleShape),
   setAtMs: Type.Number(),
-  /**
-   * The command-line backup flags that last set the schedule. A restart with the same flags does not overwrite the
-   * schedule.
-   */
+  /** Written up to release 0.8.0: the backup flags that last set the schedule, and other values that were used. */
   flags: optional(Type.String()),
-  /** Other flag values that a restart must not apply. See `service/backups/flag-use.ts`. */
   otherFlags: optional(Type.Array(Type.String())),
   /**
    * The age public keys to which backups are encrypted. They are outside `schedule`, so that replacing or removing the
-   * schedule does not turn encryption off. They are set only from `encryptedBackupsLevel` on, because an older leader would
-   * ignore them.
+   * schedule does not turn encryption off.
    */
   recipients: optional(Type.Array(Type.String())),
   /** Set once a request has asked for no recipients. Up to release 0.8.0, the console stores an empty list unasked. */
@@ -47,7 +42,7 @@ const StoredScheduleShape = Type.Object({
   /** Like `flags` and `otherFlags`, for `recipients`. */
   recipientFlags: optional(Type.String()),
   otherRecipientFlags: optional(Type.Array(Type.String())),
-  /** Checksums of the lists of recipients that `--apply-file` has had, the latest first. */
+  /** Written up to release 0.8.0: checksums of the lists of recipients that `--apply-file` had, the latest first. */
   fileRecipients: optional(Type.Array(Type.Number())),
   /** Checksums of the recipients that have been removed, the latest first. */
   replacedRecipients: optional(Type.Array(Type.Number())),
@@ -188,7 +183,7 @@ export type Verifications = JsonOf<typeof VerificationsShape>;
 /** The name of the only record of `verificationsKind`. */
 export const verificationsName = "destinations";
 
-/** Written from `backupVerificationLevel` on. It is separate from `Progress`, which only the leader writes. */
+/** It is separate from `Progress`, which only the leader writes. */
 export const verificationsKind = declareRecords({
   id: "backup-verifications",
   codec: jsonCodec(Type.Record(Type.String(), VerificationsShape)),
@@ -258,8 +253,7 @@ export function changedSchedule(
   };
 }
 
-export const recipientsChecksum = (...recipients: readonly string[]): number =>
-  Bun.hash.crc32(recipients.join());
+const recipientsChecksum = (...recipients: readonly string[]): number => Bun.hash.crc32(recipients.join());
 
 export const checksumsOf = (recipients: readonly string[] = []): number[] =>
   recipients.map((one) => recipientsChecksum(one));

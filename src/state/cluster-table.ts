@@ -75,7 +75,10 @@ interface MemberRow {
 }
 
 export type ClusterReader = Readonly<
-  Pick<ClusterTable, "members" | "configuration" | "isRemoved" | "alarms" | "isRaised" | "version">
+  Pick<
+    ClusterTable,
+    "members" | "configuration" | "isRemoved" | "removedCount" | "alarms" | "isRaised" | "version"
+  >
 >;
 
 export class ClusterTable {
@@ -126,6 +129,10 @@ export class ClusterTable {
       voters: present.filter(({ isLearner }) => !isLearner).map(({ ID }) => ID),
       learners: present.filter(({ isLearner }) => isLearner).map(({ ID }) => ID),
     };
+  }
+
+  removedCount(): number {
+    return this.#members.size - this.members().length;
   }
 
   /** True if the member with this id was removed from the cluster. Such an id can never be added again. */

@@ -71,7 +71,7 @@ export const lineageKind = declareValue({
 /** The name of the only record of `startsKind`. */
 export const startsName = "all";
 
-/** A copy of `starts`, for the members that applied a forced recovery while they ran release 0.5.0. */
+/** A replicated copy of `starts`, which members that join later also have. */
 export const startsKind = declareRecords({
   id: "starts",
   isHashedAsUnknown: true,

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import type { Database } from "bun:sqlite";
-import { setupLevel, singleSignOnLevel } from "../base/feature-level";
+import { singleSignOnLevel, strictAuthLevel } from "../base/feature-level";
 import type { SetupChangeSchema } from "../proto/gen/keelson/command_pb";
 import { openStateDatabase } from "../storage/sqlite";
 import { StateMachine } from "./state-machine";
@@ -15,7 +15,7 @@ let state: StateMachine;
 const user = (name: string, ...roles: string[]) => ({ name: bytes(name), password: bytes("hash"), roles });
 const note = { kind: noteKind.id, name: "n", value: "v", ifVersion: 0n };
 
-function setup(change: Change, by = "root", version = setupLevel): string {
+function setup(change: Change, by = "root", version = strictAuthLevel): string {
   const { revision } = state.auth;
   const envelope = { version, user: by, authRevision: by === "" ? 0n : revision };
   const { result } = apply(

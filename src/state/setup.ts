@@ -2,6 +2,7 @@
 import { Type } from "@sinclair/typebox";
 import { compareBytes } from "../base/bytes";
 import {
+  agreedSetupLevel,
   reservedGenerationsLevel,
   revocationLevel,
   singleSignOnLevel,
@@ -9,19 +10,33 @@ import {
 } from "../base/feature-level";
 import type { SetupChange } from "../proto/gen/keelson/command_pb";
 import type { AuthTable } from "./auth/auth-table";
-import { jsonCodec, type JsonOf } from "./database/codecs";
+import { bytesCodec, jsonCodec } from "./database/codecs";
 import { clusterFates, declareRecords } from "./database/kinds";
 import type { NamedRecords } from "./database/named-records";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 
+/** The setup file and the backup flags that a majority last agreed on, in parts (`service/setup/startup/agreed.ts`). */
+export const agreedSetupKind = declareRecords({
+  id: "agreed-setup",
+  codec: bytesCodec,
+  isHashedAsUnknown: true,
+  ...clusterFates,
+});
+
+/** Marks that this cluster has compared its setup file or backup flags. A restored cluster starts without these marks. */
+export const comparedSetupKind = declareRecords({
+  id: "compared-setup",
+  codec: jsonCodec(Type.Object({})),
+  isHashedAsUnknown: true,
+  ...clusterFates,
+  rebase: "drop",
+});
+
 /** The name of the only record of `appliedFilesKind`. */
 export const appliedFilesName = "members";
 
-/**
- * For each member id, a bcrypt hash of the `--apply-file` that it last applied. The key "latest" has that of the baseline, and
- * "command" that of a later `keelson apply`. Releases up to 0.7.0 ignore "command", and drop it when they write the record.
- */
+/** Hashes of the files that the members of release 0.8.0 or earlier have applied. Only its existence is used. */
 export const appliedFilesKind = declareRecords({
   id: "applied-files",
   codec: jsonCodec(Type.Record(Type.String(), Type.String())),
@@ -34,7 +49,7 @@ export const appliedFilesKind = declareRecords({
 /** The name of the only record of `replacedUsersKind`. */
 export const replacedUsersName = "setup";
 
-/** An empty record. It exists from when a restore, a migration or a standby replaces the users until a file takes effect. */
+/** An empty record that tells release 0.8.0 that the users were replaced. This release writes it only to keep the replicated state equal. */
 export const replacedUsersKind = declareRecords({
   id: "replaced-users",
   codec: jsonCodec(Type.Object({})),
@@ -47,7 +62,7 @@ export const grantedAccessName = "setup";
 
 /**
  * Short hashes of the users, roles, issuers, protected prefixes and quotas that `--apply-file` lists, and of those that it no
- * longer lists. Releases up to 0.7.0 ignore the hashes of protected prefixes and quotas.
+ * longer lists.
  */
 export const grantedAccessKind = declareRecords({
   id: "granted-access",
@@ -62,39 +77,16 @@ export const grantedAccessKind = declareRecords({
 export const listedMax = 2_400;
 export const droppedMax = 3_500;
 
-const ListedShape = Type.Object({
-  /** A short hash of the name of a user, role or issuer. */
-  id: Type.String(),
-  /** Short hashes of its roles, permissions or rules. Absent if the file no longer lists it. */
-  grants: Type.Optional(Type.String()),
-  /** Short hashes of an issuer's settings. */
-  settings: Type.Optional(Type.String()),
-  /** A bcrypt hash of the password in the file. */
-  password: Type.Optional(Type.String()),
-});
-
-const BaselineEntryShape = Type.Object({
-  ...ListedShape.properties,
-  /** In the history: the object's entry in the baseline when the history was written. */
-  listed: Type.Optional(ListedShape),
-  /** Hashes of the values that only earlier versions of the file listed, the oldest first. */
-  former: Type.Optional(Type.Array(Type.String())),
-  /** Hashes of the values that `keelson apply` has set, or that the file has dropped without revoking them. */
-  applied: Type.Optional(Type.Array(Type.String())),
-});
-export type BaselineEntry = JsonOf<typeof BaselineEntryShape>;
-
-/** What `--apply-file` granted when it was last applied, in numbered parts. Written from feature level 7 on. */
+/** What the `--apply-file` of releases 0.5.0 to 0.8.0 granted when it was last applied, in numbered parts. Other fields are not read. */
 export const baselineKind = declareRecords({
   id: "setup-baseline",
-  codec: jsonCodec(Type.Array(BaselineEntryShape)),
+  codec: jsonCodec(Type.Array(Type.Object({ id: Type.String(), password: Type.Optional(Type.String()) }))),
   ...clusterFates,
 });
 
 /**
- * A restore with users may bring back access that the setup file has removed since. So the file no longer counts as
- * applied, and whatever only the snapshot's file granted counts as dropped. The snapshot's baseline shows how the file
- * has changed since.
+ * A restore with users may bring back access that the setup file has removed since, so whatever only the snapshot's file
+ * listed counts as dropped. The other records are those of release 0.8.0, which applies the same entries.
  */
 export function noteRestoredUsers(
   records: NamedRecords,
@@ -113,10 +105,7 @@ export function noteRestoredUsers(
   records.put(grantedAccessKind, grantedAccessName, { ...now, dropped: [...dropped].slice(0, droppedMax) });
 }
 
-/**
- * The cluster takes over the users of another one, so the setup file no longer counts as applied. The baseline stays: what
- * the file has listed, but the other cluster lacks, counts as removed outside the file.
- */
+/** Updates the records of release 0.8.0 when the cluster takes over the users of another one. */
 export function noteImportedUsers(records: NamedRecords): void {
   records.remove(appliedFilesKind, appliedFilesName);
   noteReplacedUsers(records);
@@ -146,14 +135,20 @@ export function applySetup(
   const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
   if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
   for (const record of setup.records) namedRecords.apply(record);
+  // A rollback of the file must give its users their access back, also with a certificate.
+  const keepsCertificates = setup.isFromFile && level >= agreedSetupLevel;
   for (const user of setup.users) {
     const name = Buffer.from(user.name).toString();
     const before = auth.user(name)?.password;
     if (before === undefined || compareBytes(before, user.password) !== 0) standby.endSuspension(name);
-    if (before === undefined && level >= reservedGenerationsLevel) auth.generations.startReserved(name);
+    if (before === undefined && level >= reservedGenerationsLevel && !keepsCertificates)
+      auth.generations.startReserved(name);
   }
   auth.applySetup(setup);
-  if (level >= revocationLevel) for (const name of setup.deletedUsers) auth.generations.advance(name, atMs);
+  for (const name of setup.deletedUsers) {
+    if (keepsCertificates) auth.generations.reserve(name, atMs);
+    else if (level >= revocationLevel) auth.generations.advance(name, atMs);
+  }
   // Logins notice a changed password by themselves, but only this result ends them when authentication is disabled.
   const disable = { case: "disable", value: { $typeName: "etcdserverpb.AuthDisableRequest" } } as const;
   return { kind: "auth", revision, change: setup.authEnabled === false ? disable : { case: undefined } };

@@ -35,11 +35,19 @@ import { restoreKind } from "./restore/restores";
 import { momentKind, momentUsageKind, momentVersionKind } from "./safeguards/moments";
 import { protectedKind } from "./safeguards/protected-prefixes";
 import { rollbackKind, rollbackVersionKind } from "./safeguards/rollback-records";
-import { appliedFilesKind, baselineKind, grantedAccessKind, replacedUsersKind } from "./setup";
+import {
+  agreedSetupKind,
+  appliedFilesKind,
+  baselineKind,
+  comparedSetupKind,
+  grantedAccessKind,
+  replacedUsersKind,
+} from "./setup";
 import { delaysKind } from "./standby/delays";
 import { standbyKind } from "./standby/record";
 
 export const storedKinds = new Catalog([
+  agreedSetupKind,
   anchorsKind,
   appliedFilesKind,
   authStateKind,
@@ -50,6 +58,7 @@ export const storedKinds = new Catalog([
   clockJumpsKind,
   clusterVersionKind,
   comparedFromKind,
+  comparedSetupKind,
   delaysKind,
   dictionaryKind,
   digestKind,

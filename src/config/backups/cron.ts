@@ -20,7 +20,7 @@ export function parseTiming(text: string): NextDue {
   return (afterMs) => (Math.floor(afterMs / wholeMs) + 1) * wholeMs;
 }
 
-/** Turns "daily" into "@daily", which members of release 0.2.0 can parse too. */
+/** Turns "daily" into "@daily", the form in which a schedule is stored. */
 export function withCronKeyword(text: string): string {
   const keyword = /(?<=^|^(?:CRON_)?TZ=\S+\s+)@?(hourly|daily|weekly|monthly|yearly)$/i;
   return text.replace(keyword, (_, word: string) => `@${word.toLowerCase()}`);

@@ -17,7 +17,8 @@ const periodOf = {
   monthly: (atMs: number) => new Date(atMs).getUTCFullYear() * 12 + new Date(atMs).getUTCMonth(),
 } as const;
 
-type Rule = keyof typeof periodOf;
+export type Rule = keyof typeof periodOf;
+export const rules = Object.keys(periodOf) as Rule[];
 type Retention = ReadonlyMap<Rule, number>;
 
 /** Parses retention rules such as "last=3,daily=7". A bare "3" means "last=3". */
@@ -26,10 +27,9 @@ export function parseRetention(text: string): Retention {
   for (const part of text.split(",").map((one) => one.trim())) {
     const [, rule = "last", count] = /^(?:(\w+)\s*=\s*)?(\d+)$/.exec(part) ?? [];
     if (count === undefined || !isRule(rule)) {
-      const rules = Object.keys(periodOf).join(", ");
       throw new BackupError(
         "invalid",
-        `"${part}" is not a valid retention rule such as daily=7; the rules are ${rules}`,
+        `"${part}" is not a valid retention rule such as daily=7; the rules are ${rules.join(", ")}`,
       );
     }
     if (retention.has(rule)) throw new BackupError("invalid", `duplicate rule "${rule}"`);

@@ -112,7 +112,7 @@ test("a stored schedule that this release cannot read raises the alarm", () => {
   expect(healthByDestination(recordsOf({ schedule, setAtMs: 0 }), 0)).toMatchObject([{ overdue: true }]);
 });
 
-test("durations are stored in Go's format, which members of release 0.2.0 can parse", () => {
+test("durations are stored in Go's format", () => {
   const schedule = checkSchedule({ when: "@every 1d", to: ["/backups"], logInterval: "5 min", maxAge: "1w" });
   expect(schedule).toMatchObject({ when: "@every 24h", logInterval: "5m", maxAge: "168h" });
 });

@@ -45,7 +45,7 @@ export function checkSchedule(input: ScheduleInput, stored?: BackupSchedule): Ba
     if (text.length > textLengthMax)
       throw new BadSchedule(field, `must not exceed ${textLengthMax} characters`);
     inField(field, () => check(text));
-    // The schedule is stored as text, which members of release 0.2.0 must be able to parse.
+    // Schedules are stored and compared as text, so another format would make an unchanged one look edited.
     return text.replace(/^(@?every\s+)?(.*)$/, (_, every = "", rest: string) => every + inGoFormat(rest));
   };
   return {

@@ -15,7 +15,7 @@ export function dataDirectoryOf(settings: Settings, hostName: string): string {
 
 /**
  * If the only data directory is ignored, the data would be stored in the working directory, which may not persist. This
- * applies only to a first start, because an older member has its data there.
+ * applies only to a first start, because an existing member has its data there.
  */
 export function refuseIgnoredDataDirectory({ byFlag, ignored }: Settings): void {
   const given = ignored.find(({ flag, text }) => flag === "data-dir" && text);

@@ -5,6 +5,7 @@
 #
 # To upgrade, first change the image: set KEELSON_IMAGE in .env, or run the new release's `keelson init compose .`.
 # To apply a change, run `docker compose up -d --wait keelson-1`, and repeat it for each member.
+# After an edit of apply.yaml, run `docker compose up -d --wait --force-recreate keelson-1` instead.
 # After you add a file to secrets/shared/, run `keelson init compose .` to set its permissions.
 #
 # To enable encryption at rest, run these commands, and keep copies of both keys elsewhere:

@@ -37,7 +37,7 @@ tls:
     duration: 2160h
 
 auth:
-  # Changing this to false later does not disable authentication in the cluster.
+  # Changing this to false later does not disable authentication in the cluster, but deletes the users that were listed here.
   enabled: true
   # Default: a random password.
   rootPassword: ""
@@ -47,7 +47,7 @@ auth:
   # - name: web
   #   permissions: [{prefix: web/, access: readwrite}]
   roles: []
-  # Each user gets a random password, unless password, existingSecret or noPassword is set.
+  # Each user gets a random password, unless password, existingSecret or noPassword is set. Removing a user deletes it.
   # - name: web
   #   roles: [web]
   users: []

@@ -53,7 +53,7 @@ etcd_pod=http://127.0.0.1:2381
 temporary_pod=http://127.0.0.1:12381
 api_server=https://127.0.0.1:6443
 
-# These files and the installed manifests are the whole state of a node. The names are those of Keelson 0.7.0's manual.
+# These files and the installed manifests are the whole state of a node. A later release's script must read them too.
 #   image                Keelson's image
 #   members              etcd's members, as NAME=PEER-URL
 #   etcd-original.yaml   the manifest of etcd, which a rollback installs
@@ -143,28 +143,16 @@ revision_in() { keelson snapshot status --skip-hash-check "$1" | awk '$1 == "rev
 # Usage: stores_data_in MANIFEST DIRECTORY
 stores_data_in() { [ "$(flag_in "$1" data-dir)" = "$2" ] && grep -q "^ *path: $2\$" "$1"; }
 
-keelson_image() {
-  if [ -e "$state/image" ]; then
-    cat "$state/image"
-  else
-    # The blocks in the manual of 0.7.0 kept it here.
-    sed -n 's/^image=//p' "$state/common.sh" | tr -d "\"'"
-  fi
-}
-
 etcd_is_back() {
   has_cut_over && is_installed etcd && [ "$(image_in "$manifests/etcd.yaml")" = "$(image_in "$state/etcd-original.yaml")" ]
 }
-
-# On a single node, the rollback in the manual of 0.7.0 wrote no marker.
-was_restored_by_0_7_0() { is_single_node && etcd_is_back && ! is_installed kube-apiserver; }
 
 current_stage() {
   if [ ! -s "$state/members" ]; then
     echo none
   elif [ -e "$state/canceling" ]; then
     echo canceling
-  elif [ -e "$state/rolled-back" ] || was_restored_by_0_7_0; then
+  elif [ -e "$state/rolled-back" ]; then
     echo restored
   elif [ -e "$state/rolling-back" ]; then
     echo rolling-back
@@ -392,10 +380,11 @@ inspect_node() {
 }
 
 write_final_manifest() {
-  local data_dir=$keelson_data
+  local image data_dir=$keelson_data
+  image=$(cat "$state/image")
   # A single member imports etcd's data directory in place.
   if is_single_node; then data_dir=$(etcd_flag data-dir); fi
-  save_output "$state/etcd-final.yaml" sed -e "s|image: .*|image: $(keelson_image)|" \
+  save_output "$state/etcd-final.yaml" sed -e "s|image: .*|image: $image|" \
     -e "s|\([= ]\)$(etcd_flag data-dir)\$|\1$data_dir|" "$state/etcd-original.yaml"
 }
 
@@ -701,8 +690,7 @@ mark_restored() {
 undo_restore() {
   local restored_revision
   if is_single_node || is_installed kube-apiserver; then refuse_step; fi
-  # The blocks of 0.7.0 left this file empty.
-  restored_revision=$(grep . "$state/rolled-back" || revision_in "$snapshot")
+  restored_revision=$(cat "$state/rolled-back")
   stop_pods_even_if_starting etcd
   if [ "$(revision_in "$(etcd_flag data-dir)/member/snap/db")" != "$restored_revision" ]; then
     replace_etcd_pod etcd-original.yaml
@@ -733,9 +721,8 @@ step_roll_back_stop() {
   succeed "the API server is stopped"
 }
 
-# The blocks of 0.7.0 did not mark a rollback, so its first step looks like an interrupted "move-ports".
 require_stopped_api_server() {
-  require_stage rolling-back moving-ports
+  require_stage rolling-back
   ! is_installed kube-apiserver || fail "the API server is not stopped: run \"roll-back stop\" first"
 }
 
@@ -939,7 +926,7 @@ print_status() {
   case $(current_stage) in
     none) print_status_without_migration ;;
     prepared)
-      echo "This node uses etcd, and is prepared for $(keelson_image)."
+      echo "This node uses etcd, and is prepared for $(cat "$state/image")."
       if is_single_node; then next "on this node" cut-over; else next "when all are prepared, on all nodes at once" start; fi
       ;;
     started) print_status_before_cut_over ;;

@@ -1,4 +1,5 @@
-# Users, roles and the backup schedule. Applied when a member starts, or with `keelson apply -f`.
+# Users, roles and the backup schedule. An edit takes effect when a majority of the members has restarted with it.
+# A user or role that you remove from this file is then deleted.
 authentication: true
 
 users:

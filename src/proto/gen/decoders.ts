@@ -3417,6 +3417,7 @@ function decodeSetupChange(reader: Reader, end: number, depth: number): SetupCha
   let $authEnabled: SetupChange["authEnabled"] = undefined;
   let $records: SetupChange["records"] = [];
   let $issuers: SetupChange["issuers"] = undefined;
+  let $isFromFile: SetupChange["isFromFile"] = false;
   for (let lowestTag = 0; reader.at < end;) {
     const tag = reader.int31();
     if (tag < lowestTag || depth > 16) throw unusual;
@@ -3451,6 +3452,9 @@ function decodeSetupChange(reader: Reader, end: number, depth: number): SetupCha
       case 66:
         $issuers = decodeIssuers(reader, reader.end(), depth + 1);
         break;
+      case 72:
+        $isFromFile = reader.bool();
+        break;
       default:
         throw unusual;
     }
@@ -3466,6 +3470,7 @@ function decodeSetupChange(reader: Reader, end: number, depth: number): SetupCha
     authEnabled: $authEnabled,
     records: $records,
     issuers: $issuers,
+    isFromFile: $isFromFile,
   };
 }
 

@@ -2209,6 +2209,10 @@ function encodeRecordChange(writer: Writer, message: RecordChange): void {
 
 function encodeSetupChange(writer: Writer, message: SetupChange): void {
   if (message.$unknown !== undefined) throw unusual;
+  if (message.isFromFile) {
+    writer.bool(message.isFromFile);
+    writer.int31(72);
+  }
   if (message.issuers !== undefined) {
     const before = writer.length;
     encodeIssuers(writer, message.issuers);

@@ -91,9 +91,7 @@ function rememberSecure({ dataDirectory }: ServerOptions, { disk, log }: ServerH
 }
 
 function secretsOf({ secretFile, isSecure }: ManagedOptions, log: Logger): SecretFile | undefined {
-  const warn = (warning: string, isAboutUpgrade: boolean): void => {
-    if (!isAboutUpgrade) log.warn(warning);
-  };
+  const warn = (warning: string): void => log.warn(warning);
   try {
     return secretFile === undefined ? undefined : readSecretFile(secretFile, isSecure, warn);
   } catch (error) {

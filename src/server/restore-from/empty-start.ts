@@ -14,7 +14,7 @@ import type { Waiting } from "../../member/managed/protocol";
 import type { Clock } from "../../base/ports";
 
 const recheckMs = 5_000;
-/** The systemd unit of release 0.3.0 names this directory, but does not create it. */
+/** The files of `keelson init systemd` name this directory, but do not create it. */
 const unitDestination = "/var/backups/keelson";
 
 export const containsBackups = publicText` contains backups, so an empty cluster is not created; restore them with --restore-from, or set --prevent-empty-start=off to start empty`;

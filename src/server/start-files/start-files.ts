@@ -8,7 +8,7 @@ import { OnDemandThread } from "../../base/worker-thread";
 import type { ServerOptions } from "../../config/server-options";
 import { restartFilesName } from "../../member/integrity/restart-files";
 import type { Member } from "../../member/member";
-import type { FileOnDisk } from "../../service/setup/startup";
+import type { Setup } from "../../service/setup/setup";
 import { masterKeyMethod } from "../../service/status/stop-check";
 import { MasterKeyProbe, requireMasterKey } from "./master-key-probe";
 import { type FileKind, filesOf, type Findings, isPipe, type ReadJob } from "./named-files";
@@ -53,8 +53,8 @@ export class StartFiles {
     this.#mounts = new Map(paths.filter((path) => !isPipe(path)).map((path) => [path, mountSourceOf(path)]));
   }
 
-  /** Undefined if the file has not been read recently. */
-  get setupFile(): FileOnDisk | undefined {
+  /** Undefined if the file has not been read recently. A pipe cannot be read again, so it has neither field. */
+  get setupFile(): { readonly setup: Setup | undefined; readonly problem: string | undefined } | undefined {
     if (performance.now() > this.#checkedAtMs + evidenceMsMax) return undefined;
     return { setup: this.#found?.setup, problem: this.#found?.problems.get("setup") };
   }

@@ -10,9 +10,6 @@ import { refuse } from "../../base/errors";
 import { noMember } from "../../base/ids";
 import { backupProgressKind } from "../../state/backup-records";
 import { Backups } from "./backups";
-import type { FlagParts } from "./schedule-flags";
-import type { SchedulerParts } from "./scheduler";
-import type { TrialParts } from "./trial-restores";
 
 const root = mkdtempSync(join(tmpdir(), "keelson-backups-"));
 afterAll(() => rmSync(root, { recursive: true }));
@@ -35,7 +32,7 @@ const healthy = {
   checkpointBytes: 0,
 };
 
-/** Finds and fetches a point on a member in the given situation. Returns the revision of the snapshot. */
+/** Finds and fetches a point on a member in the given situation. Returns its revision. */
 async function restore(point: RestorePoint, situation: Partial<typeof healthy>): Promise<number> {
   const { leader, revision, archiveError, logInterval, series, checkpointBytes } = {
     ...healthy,
@@ -47,6 +44,7 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
   });
   const member = {
     view: { leader },
+    options: {},
     state: { revision, namedRecords: { get, versionOf: () => 0 }, onRecordChange() {} },
     storage: { encryption: { keys: noKeys }, housekeeping: { checkpointBytes } },
     calls: {
@@ -57,13 +55,14 @@ async function restore(point: RestorePoint, situation: Partial<typeof healthy>):
       },
     },
   };
-  const backups = new Backups({ member } as unknown as SchedulerParts & TrialParts & FlagParts, {
-    backupSchedule: undefined,
+  const backups = new Backups({ member } as never, {
+    settled: Promise.resolve(),
     backupRecipients: undefined,
     s3: { endpoint: undefined, region: undefined, credentialsFile: undefined },
   });
   const { fetch } = await backups.find(destination, point);
-  return (await fetch(join(root, "fetched"), { ...ownCall, progress() {} })).revision;
+  const path = join(mkdtempSync(join(root, "fetched-")), "db");
+  return (await fetch(path, { ...ownCall, progress() {} })).revision;
 }
 
 test.each([

@@ -1,6 +1,5 @@
-/** The service for scheduled backups, used by REST, the console and flags. The backup code is loaded lazily. */
+/** The service for scheduled backups, used by REST and the console. The backup code is loaded lazily. */
 import type { Call } from "../../api/call";
-import { thisMember } from "../../api/caller";
 import { BackupError, MissingIdentity } from "../../destination/backup-error";
 import type { Site } from "../../backup/copies";
 import type { Destinations, Listing } from "../../backup/destinations";
@@ -29,12 +28,12 @@ import type { Verification } from "../../backup/verify";
 import type { WorkerAccess } from "../../backup/worker-store";
 import type { Identity } from "../../base/crypto/age/keys";
 import { GrpcCode, messageOf, refuse, StoreError } from "../../base/errors";
-import { encryptedBackupsLevel, replayedDatabaseLevel } from "../../base/feature-level";
 import { systemRng } from "../../base/system";
 import { shellQuoted } from "../../base/text/shell-words";
 import type { ServerOptions } from "../../config/server-options";
 import { parseDestination } from "../../destination/destination";
 import type { BackupSchedule } from "../../destination/options";
+import type { MemberWith } from "../../member/member";
 import type { JobContext } from "../jobs";
 import { RecordService } from "../records";
 import { IdentityError } from "../restore/identities";
@@ -45,9 +44,7 @@ import type { Flags } from "./flag-conflicts";
 import { type Activity, answerAsLeader, askLeader } from "./leader-calls";
 import { forcedAtIndexOf, siteOf } from "./origin";
 import { pauseIfCopied, resume } from "./progress-writes";
-import { olderMemberProblem, RecipientFlags } from "./recipient-flags";
 import { type RecentListing, RecentListings } from "./recent-listings";
-import { type FlagParts, ScheduleFlags } from "./schedule-flags";
 import { scheduleWrites } from "./schedule-writes";
 import type { Scheduler, SchedulerParts } from "./scheduler";
 import type { TrialParts } from "./trial-restores";
@@ -89,8 +86,6 @@ interface FoundPoint extends FileSource {
 
 export class Backups {
   readonly #records: RecordService;
-  readonly #recipientFlags: RecipientFlags;
-  readonly #scheduleFlags: ScheduleFlags;
   readonly #listings: RecentListings;
   readonly #points: RecoveryPoints;
   #destinations: Destinations | undefined;
@@ -98,12 +93,15 @@ export class Backups {
   #site: Site | undefined;
 
   constructor(
-    private readonly parts: Omit<SchedulerParts, "rng" | "askSites" | "pin"> & TrialParts & FlagParts,
-    private readonly options: Pick<ServerOptions, "backupSchedule" | "backupRecipients" | "s3"> &
+    private readonly parts: Omit<SchedulerParts, "rng" | "askSites" | "pin"> &
+      TrialParts & { readonly member: MemberWith<"conditions"> },
+    private readonly options: Pick<ServerOptions, "backupRecipients" | "s3"> &
       Partial<Pick<ServerOptions, "restoreIdentityFile" | "standby" | "encryption">> &
       Flags & {
         /** The destinations whose backups would keep this member from starting empty. */
         readonly guarded?: () => readonly string[];
+        /** Resolves when the member's setup file and backup flags are in effect, or are known to wait. */
+        readonly settled: Promise<unknown>;
       },
   ) {
     const { member, log } = parts;
@@ -119,19 +117,13 @@ export class Backups {
         (error: unknown) => log.error("cannot run the backup schedule", { error: messageOf(error) }),
       );
     };
-    const store = (change: Partial<StoredSchedule>) => this.#store(change, { caller: thisMember });
-    this.#recipientFlags = new RecipientFlags(parts, options.backupRecipients, store);
-    this.#scheduleFlags = new ScheduleFlags(parts, options.backupSchedule, store, needsChoice(options));
     member.calls.answerLazily(backupFlagsMethod, () => this.#ownFlags());
-    const { settled } = this.#recipientFlags;
-    // Wait until the recipients are stored, so that the first backup is already encrypted.
-    const applied = settled.then(() => this.#scheduleFlags.start());
+    // A restored cluster inherits the old cluster's schedule, which must not run if the file or the flags replace it.
     answerAsLeader(member, async (ask, only) => {
-      if (options.backupSchedule === "off") await applied;
+      if (ask !== "activity") await options.settled;
       return (await this.#loadScheduler()).answer(ask, only);
     });
-    // A restored cluster inherits the old cluster's schedule, which must not run if the flags replace it.
-    void (options.backupSchedule === undefined ? settled : applied).then(() => {
+    void options.settled.then(() => {
       this.#records.onChange(follow);
       follow();
     });
@@ -214,10 +206,7 @@ export class Backups {
     if (recipients === undefined && this.needsEncryptionChoice)
       throw new BadSchedule("recipients", choiceProblem("them (--recipient)", "to [] (--no-encryption)"));
     await this.probe(schedule);
-    const isSupported = member.state.featureLevel >= encryptedBackupsLevel;
-    if (!isSupported && recipients?.[0] !== undefined)
-      throw new BadSchedule("recipients", olderMemberProblem);
-    await this.#store({ schedule, ...(isSupported && recipients && { recipients }) }, call, ifVersion);
+    await this.#store({ schedule, ...(recipients && { recipients }) }, call, ifVersion);
     // Otherwise the leader of a copy that has just started would pause the backups afterward.
     await pauseIfCopied(member, systemRng, sitesIn(await askVoters(member)));
     await resume(member, systemRng, schedule.to);
@@ -328,11 +317,6 @@ export class Backups {
       return found;
     });
     const destinations = await this.#loadDestinations();
-    const { state, options } = member;
-    // A replayed database may have a format that older members cannot open. They get one that is converted from a snapshot.
-    const form = state.featureLevel >= replayedDatabaseLevel && {
-      database: { compression: options.compression !== false },
-    };
     const { series } = plan.backup;
     const isOther = point.name === undefined && series !== this.seriesAt(destination);
     return {
@@ -345,7 +329,7 @@ export class Backups {
             plan,
             identities,
             path,
-            ...form,
+            compression: member.options.compression !== false,
             dataKeys: member.storage.encryption.keys.shared,
             checkpointBytes: member.storage.housekeeping.checkpointBytes,
           },
@@ -522,15 +506,7 @@ export class Backups {
 
   async #ownFlags(): Promise<BackupFlags> {
     const site = (this.#site ??= await siteOf(this.parts.member.options.dataDirectory));
-    const { vote: schedule, isSuspended } = this.#scheduleFlags;
-    const { vote: recipients } = this.#recipientFlags;
-    return {
-      ...(schedule !== undefined && { schedule }),
-      ...(recipients !== undefined && { recipients }),
-      isSuspended,
-      site,
-      guarded: this.#guarded,
-    };
+    return { isSuspended: false, site, guarded: this.#guarded };
   }
 
   get #stored(): StoredSchedule | undefined {
@@ -579,18 +555,12 @@ export class Backups {
     ]);
     if (this.#scheduler !== undefined) return this.#scheduler;
     new trials.TrialRestores(this.parts, destinations, this.options.restoreIdentityFile).start();
-    void watchBackupFlags(member, this.options, () => ({
-      schedule: this.#scheduleFlags.objectors,
-      recipients: this.#recipientFlags.objectors,
-    }));
-    const uploadProblem = () => this.#recipientFlags.uploadProblem;
+    void watchBackupFlags(member, this.options);
     const parts = {
       ...this.parts,
       rng: systemRng,
       forcedAtIndex,
       askSites: async () => sitesIn(await askVoters(member)),
-      uploadProblem,
-      suspensionOf: (destination: string) => this.#scheduleFlags.suspensionOf(destination),
       pin: () => member.storage.snapshots.pin(undefined, "sequential"),
     };
     return (this.#scheduler = new loaded.Scheduler(parts, destinations, this.#points));

@@ -2,17 +2,16 @@
 import { readFile } from "node:fs/promises";
 import { parseRestoreFile } from "../../config/restore-settings";
 import type { MemberWith } from "../../member/member";
-import { type Flags, judgeFlags, type Objectors } from "./flag-conflicts";
+import { type Flags, judgeFlags } from "./flag-conflicts";
 
 const rereadMs = 5_000;
 
 export async function watchBackupFlags(
   member: MemberWith<"conditions" | "state">,
   flags: Flags,
-  objectors: () => Objectors,
 ): Promise<void> {
   let { restoreFrom } = flags;
-  member.conditions.add(() => judgeFlags(member.state.namedRecords, { ...flags, restoreFrom }, objectors()));
+  member.conditions.add(() => judgeFlags(member.state.namedRecords, { ...flags, restoreFrom }));
   for (; flags.restoreFromFile !== undefined && !member.stopping; await member.pause(rereadMs)) {
     // An unusable file restores nothing.
     restoreFrom = await readFile(flags.restoreFromFile, "utf8")

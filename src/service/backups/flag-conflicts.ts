@@ -7,33 +7,16 @@ import {
   storedProgress,
   storedSchedule,
 } from "../../state/backup-records";
-import { objectionText } from "./flag-rules";
 
-export type Flags = Partial<
-  Pick<ServerOptions, "backupSchedule" | "restoreFrom" | "restoreFromFile" | "preventEmptyStart">
->;
-
-/** The voting members that prevent this member's schedule or recipient flags from being stored in the cluster. */
-export type Objectors = Readonly<Record<"schedule" | "recipients", readonly string[]>>;
+export type Flags = Partial<Pick<ServerOptions, "restoreFrom" | "restoreFromFile" | "preventEmptyStart">>;
 
 const name = "backup-flags";
 const setIt = "Set the flag to a scheduled destination, or remove it.";
 
 /** Returns the first conflict that applies, or undefined if there is none. */
-export function judgeFlags(records: Records, flags: Flags, objectors: Objectors): Condition | undefined {
+export function judgeFlags(records: Records, flags: Flags): Condition | undefined {
   const { schedule } = storedSchedule(records) ?? {};
-  if (schedule === undefined) return pendingFirstSchedule(flags, objectors);
-  return (
-    staleRestoreSource(flags, schedule, records) ??
-    unguardedEmptyStart(flags, schedule) ??
-    pendingChange(flags, objectors) ??
-    overriddenOff(flags)
-  );
-}
-
-/** Without a stored schedule, `--backup-schedule off` and recipient changes have no effect, so they are not reported. */
-function pendingFirstSchedule(flags: Flags, objectors: Objectors): Condition | undefined {
-  return flags.backupSchedule === "off" ? undefined : pendingChange(flags, { ...objectors, recipients: [] });
+  return schedule && (staleRestoreSource(flags, schedule, records) ?? unguardedEmptyStart(flags, schedule));
 }
 
 function staleRestoreSource(flags: Flags, schedule: BackupSchedule, records: Records): Condition | undefined {
@@ -59,29 +42,4 @@ function unguardedEmptyStart(
   const text =
     "--prevent-empty-start names no current backup destination, so members may start empty after a total loss.";
   return warning(name, text, "Set the flag to a scheduled destination.");
-}
-
-/** A flag that replaces a stored value is pending until all voters have it (`flag-rules.ts`). */
-function pendingChange(
-  { backupSchedule }: Flags,
-  { schedule, recipients }: Objectors,
-): Condition | undefined {
-  const remedy = "Restart this member without the change, or all voting members with it.";
-  if (schedule.length > 0) {
-    const effect =
-      backupSchedule === "off"
-        ? "--backup-schedule off stops backups on this member only"
-        : "The backup flags have not replaced the schedule";
-    return warning(name, `${effect}, because ${objectionText(schedule)}.`, remedy);
-  }
-  if (recipients.length === 0) return undefined;
-  const text = `--backup-recipient has not replaced the recipients, because ${objectionText(recipients)}.`;
-  return warning(name, text, remedy);
-}
-
-function overriddenOff({ backupSchedule }: Flags): Condition | undefined {
-  if (backupSchedule !== "off") return undefined;
-  const text =
-    "--backup-schedule off is overridden by a later schedule, but would pause backups after a recovery.";
-  return warning(name, text, "Remove the flag.");
 }

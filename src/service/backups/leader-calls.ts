@@ -10,7 +10,7 @@ type Host = MemberWith<"cluster">;
 
 const QuestionShape = Type.Object({
   ask: oneOf("activity", "back-up", "archive", "check"),
-  /** Limits the work to one destination, so that the others cannot delay it. Ignored up to release 0.5.0. */
+  /** Limits the work to one destination, so that the others cannot delay it. */
   only: Type.Optional(Type.String()),
 });
 export type Ask = Static<typeof QuestionShape>["ask"];
@@ -27,12 +27,12 @@ const ActivityShape = Type.Object({
   running: Type.Optional(Type.Object({ done: Type.Number(), total: Type.Number() })),
   archivedIndex: Type.Optional(Type.Number()),
   archivedUntilMs: Type.Optional(Type.Number()),
-  /** The time since the last successful check or backup. Absent on releases up to 0.5.0. */
+  /** The time since the last successful check or backup. Absent if the destination is suspended. */
   uncheckedMs: Type.Optional(Type.Number()),
   /** The name of the new backup, in the response to a "back-up" peer call. On failure, `error` is set instead. */
   backup: Type.Optional(Type.String()),
   error: Type.Optional(Type.String()),
-  /** Why the leader's flags keep it from using the destination. */
+  /** Why the leader's flags keep it from using the destination. Only release 0.8.0 sends this. */
   suspension: Type.Optional(Type.String()),
 });
 /** The state of the leader's backup and log archiving at one destination. */

@@ -67,9 +67,6 @@ export interface SchedulerParts {
   readonly pin: () => Promise<SnapshotSource>;
   readonly log: Pick<Logger, "info" | "warn" | "error">;
   readonly count: Leader["count"];
-  readonly uploadProblem?: Leader["uploadProblem"];
-  /** Why this member must leave a destination alone, even as the leader. */
-  readonly suspensionOf?: (destination: string) => string | undefined;
 }
 
 export class Scheduler {
@@ -102,27 +99,26 @@ export class Scheduler {
     try {
       const schedule = storedSchedule(member.state.namedRecords)?.schedule;
       const active = activeDestinations(member.state.namedRecords);
-      const usable = active.filter((to) => this.parts.suspensionOf?.(to) === undefined);
-      this.#dropObsoleteRunners(usable);
+      this.#dropObsoleteRunners(active);
       this.points.note(this.activity());
       const health = this.points.health(member.state.namedRecords);
       if (schedule === undefined) return;
       this.#askLeader(schedule.logInterval !== "off", health);
       this.#cancelTimer = clock.after(tickMs - (clock.wallMs() % tickMs) + 1, () => this.tick());
       const restored = member.state.lineage?.lastRecipients;
-      // Not left to the leader, which may run release 0.5.0. After a failure, the next tick tries again.
+      // Not left to the leader, whose restore may not have recorded them. After a failure, the next tick tries again.
       if (restored) this.#inheritRecipients(restored, true).catch(() => {});
       if (!member.view.isLeader) return;
       this.#checkSites().catch(failed);
       if (this.#clearedTerm !== member.view.term) return;
-      for (const destination of usable) {
+      for (const destination of active) {
         const runner = this.#runnerFor(destination, schedule);
         runner.tick().catch(failed);
         // The runner's checks report a destination that fails.
         runner.markAsRunning().catch(() => {});
       }
       this.#reportAlarms(health);
-      if (usable.length === active.length) this.#checkFormer(schedule.to);
+      this.#checkFormer(schedule.to);
     } catch (error) {
       failed(error);
     }
@@ -178,16 +174,7 @@ export class Scheduler {
       ...(archiver?.index !== undefined && { archivedIndex: archiver.index }),
       ...(archiver?.untilMs !== undefined && { archivedUntilMs: archiver.untilMs }),
     }));
-    return [...active, ...this.#suspended()];
-  }
-
-  #suspended(): Activity[] {
-    const { member, suspensionOf } = this.parts;
-    if (suspensionOf === undefined || !member.view.isLeader) return [];
-    return activeDestinations(member.state.namedRecords).flatMap((destination) => {
-      const suspension = suspensionOf(destination);
-      return suspension === undefined ? [] : { destination, suspension };
-    });
+    return active;
   }
 
   async answer(ask: Ask, only?: string): Promise<Activity[]> {
@@ -216,11 +203,9 @@ export class Scheduler {
 
   /** The scheduled destinations to which this leader must not write. */
   #refusals(): Activity[] {
-    const { member, suspensionOf } = this.parts;
-    const records = member.state.namedRecords;
+    const records = this.parts.member.state.namedRecords;
     return (storedSchedule(records)?.schedule?.to ?? []).flatMap((destination) => {
-      const error =
-        pauseText(destination, storedProgress(records, destination)) ?? suspensionOf?.(destination);
+      const error = pauseText(destination, storedProgress(records, destination));
       return error === undefined ? [] : { destination, error };
     });
   }
@@ -336,7 +321,6 @@ export class Scheduler {
       recipientChanges: () => storedRecipientChanges(state.namedRecords),
       inheritRecipients: (last, isTrusted) => this.#inheritRecipients(last, isTrusted),
       rememberReplaced: (checksums) => this.#rememberReplaced(checksums),
-      uploadProblem: () => this.parts.uploadProblem?.(),
       progress: () => storedProgress(state.namedRecords, destination),
       async save(progress) {
         if (!leader.isCurrent()) throw refuse("leaderChanged");

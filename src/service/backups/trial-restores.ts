@@ -15,9 +15,7 @@ import {
   verificationCondition,
 } from "../../backup/trials";
 import { type Identity, readIdentityFile } from "../../base/crypto/age/keys";
-import { notChecked } from "../../base/domain/condition";
 import { messageOf } from "../../base/errors";
-import { backupVerificationLevel } from "../../base/feature-level";
 import { OncePerMinute } from "../../base/log";
 import type { MemberWith } from "../../member/member";
 import { json, peerMethod } from "../../member/requests/peer-method";
@@ -71,13 +69,9 @@ export class TrialRestores {
     member.onStop(() => this.#cancel?.());
     conditions.add(() => this.#space.condition());
     conditions.add(() => (member.view.isLeader ? verificationCondition(state.namedRecords) : undefined));
-    conditions.add(() => {
-      const condition = member.view.isLeader
-        ? trialCondition(state.namedRecords, member.logTimeMs())
-        : undefined;
-      if (condition === undefined || state.featureLevel >= backupVerificationLevel) return condition;
-      return notChecked("trial-restore", "Trial restores start when all members have been upgraded.");
-    });
+    conditions.add(() =>
+      member.view.isLeader ? trialCondition(state.namedRecords, member.logTimeMs()) : undefined,
+    );
     void this.#repeat(() => this.#space.measure());
     void this.#repeat(() => this.#assignDue());
   }
@@ -100,7 +94,7 @@ export class TrialRestores {
     const { member } = this.parts;
     const { state } = member;
     for (const destination of storedSchedule(state.namedRecords)?.schedule?.to ?? []) {
-      if (!member.view.isLeader || state.featureLevel < backupVerificationLevel) return;
+      if (!member.view.isLeader) return;
       const triedAtMs = Math.floor(member.logTimeMs());
       if (!isTrialDue(state.namedRecords, destination, triedAtMs)) continue;
       // This is recorded first, so that a trial that crashes a member is not repeated at once.

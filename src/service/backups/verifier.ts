@@ -8,7 +8,6 @@ import { failedVerification, type Verification } from "../../backup/verify";
 import type { Identity } from "../../base/crypto/age/keys";
 import { throwawayKeys } from "../../base/crypto/data-keys";
 import { refuse } from "../../base/errors";
-import { backupVerificationLevel } from "../../base/feature-level";
 import { hex16 } from "../../base/ids";
 import { askAgain } from "../../destination/ask-again";
 import { BackupError } from "../../destination/backup-error";
@@ -105,11 +104,7 @@ export class Verifier {
   /** Changes the record of a scheduled destination. Retries until that is committed, or the member stops. */
   async record(destination: string, change: (before: Verifications) => Verifications): Promise<void> {
     const { member } = this;
-    for (
-      ;
-      !member.stopping && member.state.featureLevel >= backupVerificationLevel;
-      await member.pause(retryMs)
-    ) {
+    for (; !member.stopping; await member.pause(retryMs)) {
       const [{ status }] = await Promise.allSettled([this.tryRecord(destination, change)]);
       if (status === "fulfilled") return;
     }

@@ -1,15 +1,12 @@
-/** Asks the voting members which backup flags they were started with, and where they run. */
+/** Asks the voting members where they run, and which destinations their flags guard. */
 import { type Static, Type } from "@sinclair/typebox";
 import type { VoterSite } from "../../backup/copies";
 import { hex16, hexId, type MemberId } from "../../base/ids";
 import type { MemberWith } from "../../member/member";
 import { emptyObject, json, peerMethod } from "../../member/requests/peer-method";
 
-/** The values are normalized, so that equivalent flags compare as equal. Each is absent if its flag is not set. */
 const BackupFlagsShape = Type.Object({
-  schedule: Type.Optional(Type.String()),
-  recipients: Type.Optional(Type.String()),
-  /** Whether its flags would keep this member from writing to a scheduled destination. */
+  /** Always false. Release 0.8.0 requires it. */
   isSuspended: Type.Boolean(),
   site: Type.Optional(Type.Object({ directory: Type.String(), machine: Type.String() })),
   /** The destinations at which it would look for backups before it starts empty. */
@@ -17,7 +14,6 @@ const BackupFlagsShape = Type.Object({
 });
 export type BackupFlags = Readonly<Static<typeof BackupFlagsShape>>;
 
-/** Unknown up to release 0.6.0. */
 export const backupFlagsMethod = peerMethod("backup-flags", emptyObject, json(BackupFlagsShape), 1_000);
 
 export interface Voter {

@@ -11,6 +11,7 @@ import { lastMigrationKind } from "../../state/migration";
 import { baselineKind } from "../../state/setup";
 import type { Plan } from "./section";
 import type { SetupService } from "./setup-service";
+import { AgreedRecord } from "./startup/agreed";
 
 type Host = MemberWith<"onAuthChange" | "state">;
 
@@ -81,7 +82,9 @@ function hasUncheckedRootPassword({ state: { auth, namedRecords, standby } }: Ho
     standby.record?.access?.hasUsers === true || auth.passwordRevisionOf(rootName) <= importedAt;
   if (auth.enabled || hash === "" || !isImported) return false;
   // The setup file may list the same password, and would not set it again.
-  return !namedRecords.list(baselineKind).some(({ value }) => value.some((one) => one.password === hash));
+  const agreed = new AgreedRecord(namedRecords, "file").value;
+  const listed = agreed?.lasting.users ?? namedRecords.list(baselineKind).flatMap(({ value }) => value);
+  return !listed.some(({ password }) => password === hash);
 }
 
 async function planEnabling(plan: Plan, dropsPassword: boolean): Promise<void> {

@@ -62,20 +62,21 @@ export class Plan {
   /** What pruning would delete. */
   readonly unlisted: SetupObject[] = [];
   readonly command: SetupChange;
-  /** Whether a listed issuer replaces an unlisted one with the same URL and audience, even without pruning. */
-  renamesIssuers = false;
+  /** Whether to delete an object that the setup does not list. */
+  prunes: (object: SetupObject) => boolean;
   /** Listed users who keep their current password. */
   readonly keptPasswords = new Set<string>();
-  /** Users in the file who remain deleted. Their issuer rules are kept, so that no later rule matches instead. */
+  /** Issuer rules may refer to these users even if they do not exist. */
   absentUsers: ReadonlySet<string> = new Set();
 
   constructor(
     readonly member: MemberWith<"state" | "time">,
     readonly passwords: PasswordHashes,
-    private readonly prunes: boolean,
-    /** Whether a new backup schedule must specify recipients. False for plans that are only compared, not applied. */
+    prunes: boolean,
+    /** Whether a new backup schedule must specify recipients. */
     readonly needsEncryptionChoice = false,
   ) {
+    this.prunes = () => prunes;
     this.command = create(SetupChangeSchema, { ifAuthRevision: member.state.auth.revision });
   }
 
@@ -87,8 +88,8 @@ export class Plan {
   }
 
   /** Notes an object that the setup does not list. Returns whether to delete it. */
-  prune(object: SetupObject, isReplaced = false): boolean {
-    const isDeleted = this.prunes || isReplaced;
+  prune(object: SetupObject): boolean {
+    const isDeleted = this.prunes(object);
     if (isDeleted) this.changes.push({ action: "delete", ...object, details: [] });
     else this.unlisted.push(object);
     return isDeleted;

@@ -3,24 +3,20 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import type { BackupSchedule } from "../../destination/options";
 import { isRefusal, refuse } from "../../base/errors";
-import { setupLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
-import { baselineKind } from "../../state/setup";
+import { agreedSetupKind } from "../../state/setup";
 import { charactersMax } from "../audit/audit-log";
 import { checkRoot } from "../auth/permissions";
 import { changeTexts } from "./diff";
-import { FileBaseline } from "./file-baseline";
-import { editsWaitWarning } from "./file-condition";
-import { listOf } from "./file-plan";
-import { FileVersions } from "./file-versions";
-import { GrantedAccess, planKept } from "./granted-access";
 import { PasswordHashes } from "./password-hashes";
 import { type Change, Plan, type SetupObject } from "./section";
 import { scheduleOf } from "./sections/backup";
-import { issuersLevel } from "./sections/issuers";
 import { planSetup, type Setup } from "./setup";
 import { copiedUsersOf } from "./standby";
+import { AgreedRecord } from "./startup/agreed";
+import { Leftovers, planKept } from "./startup/leftovers";
+import { rolloutWarnings } from "./startup/rollout-warning";
 
 /** How often the plan is computed if others keep changing users, roles or records at the same time. */
 const attemptsMax = 10;
@@ -28,8 +24,6 @@ const attemptsMax = 10;
 interface ApplyOutcome {
   readonly changes: readonly Change[];
   readonly unlisted: readonly SetupObject[];
-  /** Only in a dry run, and omitted if there are none. */
-  readonly warnings?: readonly string[];
 }
 
 interface SetupParts {
@@ -44,6 +38,8 @@ interface SetupParts {
 interface CommitOptions {
   readonly dryRun: boolean;
   readonly prune: boolean;
+  /** A cache of bcrypt results, for callers that retry. */
+  readonly passwords?: PasswordHashes;
 }
 
 interface ApplyOptions extends CommitOptions {
@@ -52,31 +48,29 @@ interface ApplyOptions extends CommitOptions {
 }
 
 export class SetupService {
-  readonly access: GrantedAccess;
+  readonly leftovers: Leftovers;
 
   constructor(private readonly parts: SetupParts) {
-    this.access = new GrantedAccess(parts.member.state);
-    parts.member.conditions.add(() => this.access.condition());
+    this.leftovers = new Leftovers(parts.member.state);
+    parts.member.conditions.add(() => this.leftovers.condition());
   }
 
   /** Changes nothing if it rejects, unless the error is a timeout. @throws {BadSchedule} for an unusable destination. */
-  async apply(setup: Setup, options: ApplyOptions, call: Call): Promise<ApplyOutcome> {
+  async apply(
+    setup: Setup,
+    options: ApplyOptions,
+    call: Call,
+  ): Promise<ApplyOutcome & { readonly warnings: string[] }> {
     const outcome = await this.commit(options, call, async (plan) => {
       if (this.parts.requiresAuth === true && setup.authentication === false) throw refuse("authRequired");
       await planSetup(setup, plan);
-      // The same file may reach a member later, after some of its access was removed.
-      if (!options.dryRun) await new FileBaseline(plan.member, setup).rememberApplied(plan);
-      if (!options.dryRun) await new FileVersions(plan.member).recordCommand(setup, plan);
-      planKept(setup, plan, this.access.hasFile);
+      const agreed = new AgreedRecord(plan.member.state.namedRecords, "file");
+      if (!options.dryRun) await agreed.planCommand(setup, plan);
+      planKept(setup, plan, this.leftovers.hasFile);
       const schedule = setup.backup && scheduleOf(setup.backup);
       if (schedule !== undefined && !options.dryRun) await options.probe(schedule);
     });
-    if (!options.dryRun || !this.access.hasFile) return outcome;
-    // A real run also updates the baseline, which the list of changes does not show.
-    const baseline = new FileBaseline(this.parts.member, setup);
-    await baseline.compare();
-    const objects = listOf(baseline.delayingEdits);
-    return objects === "" ? outcome : { ...outcome, warnings: [editsWaitWarning(objects)] };
+    return { ...outcome, warnings: options.dryRun ? rolloutWarnings(setup, this.parts.member.state) : [] };
   }
 
   newPasswordHashes(call: Pick<Call, "canceled">): PasswordHashes {
@@ -85,12 +79,12 @@ export class SetupService {
 
   /** Lets `fill` compute a plan from the current state, and writes it as one log entry. Repeats both after a conflict. */
   async commit(
-    { dryRun, prune }: CommitOptions,
+    options: CommitOptions,
     call: Call,
     fill: (plan: Plan) => Promise<void>,
   ): Promise<ApplyOutcome> {
     const { member } = this.parts;
-    const passwords = this.newPasswordHashes(call);
+    const { dryRun, prune, passwords = this.newPasswordHashes(call) } = options;
     for (let attempt = 1; attempt <= attemptsMax; attempt++) {
       await waitIn("consensus", call, member.linearizable());
       checkRoot(member, call);
@@ -111,8 +105,6 @@ export class SetupService {
   /** Returns false after a conflict. */
   async #write({ command, changes }: Plan, call: Call): Promise<boolean> {
     const { member, audit } = this.parts;
-    const level = command.issuers === undefined ? setupLevel : issuersLevel(command.issuers.list);
-    if (!(await member.reachesLevel(level))) throw refuse("olderMembers");
     if (call.canceled) throw refuse("canceled");
     const who = { caller: call.caller, remote: call.remote };
     const report = (error?: unknown): void => {
@@ -120,8 +112,8 @@ export class SetupService {
         audit.record(who, { action: "Apply", detail, error });
     };
     try {
-      // The baseline's history must not push a setup over the limit on requests.
-      const isBounded = command.records.some(({ kind }) => kind === baselineKind.id);
+      // The record of the agreed file must not push a setup over the limit on requests.
+      const isBounded = command.records.some(({ kind }) => kind === agreedSetupKind.id);
       await member.write({ case: "setup", value: command }, "auth", { ...who, isBounded });
     } catch (error) {
       if (isRefusal(error, "recordChanged")) return false;

@@ -14,10 +14,12 @@ export function copiedUsersOf({ standby }: Pick<StateMachine, "standby">): Copie
 }
 
 export function isCopied(
-  { kind, name }: SetupObject,
+  object: SetupObject,
   state: Pick<StateMachine, "auth" | "standby">,
-  file: Setup,
+  file: Pick<Setup, "authentication">,
 ): boolean {
+  const { name } = object;
+  const kind = object.kind === "password" ? "user" : object.kind;
   const copied = copiedUsersOf(state);
   if (copied === "none") return false;
   const hasOwnRoot = copied === "all-but-root" && (state.auth.enabled || file.authentication === true);

@@ -4,17 +4,16 @@ import { Cluster, type Node } from "../../../test/sim/cluster";
 import type { AuditEvent } from "../../api/audit";
 import { type Caller, thisMember } from "../../api/caller";
 import { PlainCall } from "../../api/plain-call";
-import { silentLogger } from "../../base/log";
+import { type Logger, silentLogger } from "../../base/log";
 import type { Member } from "../../member/member";
-import type { Lineage } from "../../state/lineage";
-import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { backupFlagsMethod } from "../backups/voter-flags";
 import { isPassword } from "../auth/passwords";
 import { changeText } from "./diff";
 import { Field, jsonSource } from "./field";
-import type { Plan } from "./section";
 import { readSetup, type Setup } from "./setup";
 import { SetupService } from "./setup-service";
-import { StartupApply } from "./startup";
+import { Reconciler } from "./startup/reconciler";
+import { sourcesOf } from "./startup/sources";
 
 export const setupWith = (rootPassword: string, more: Setup = {}): Setup => ({
   authentication: true,
@@ -35,8 +34,12 @@ export function issuerWith(rules: string, name = "corp"): NonNullable<Setup["iss
   return { name, url: "https://login.example.com", audience: "keelson", rules: listed };
 }
 
+const stepsMax = 3_000;
+
 export class Scene {
   readonly audited: AuditEvent[] = [];
+  /** The warnings that the members have logged, each with its fields. */
+  readonly warnings: string[] = [];
   /** The file that all members see on their disk. */
   onDisk: Setup | undefined;
   /** Takes precedence over `onDisk` for the member with this id. */
@@ -62,6 +65,14 @@ export class Scene {
     return promise;
   }
 
+  /** Lets virtual time pass until `isDone`. It gives up silently, so that the caller's assertion shows what differs. */
+  async until(isDone: () => boolean): Promise<void> {
+    for (let step = 0; step < stepsMax && !isDone(); step++) {
+      this.cluster.clock.run(100);
+      await Bun.sleep(1);
+    }
+  }
+
   service(member: Member): SetupService {
     const service =
       this.#services.get(member) ??
@@ -78,48 +89,34 @@ export class Scene {
     return outcome === "pending" ? expect.unreachable() : outcome.changes.map(changeText);
   }
 
-  /** Resolves with the warnings of a dry run on the first running member. */
-  async warningsOf(setup: Setup): Promise<readonly string[]> {
-    const service = this.service(this.member);
-    const options = { dryRun: true, prune: false, probe: async () => {} };
-    const outcome = await this.settle(service.apply(validated(setup), options, new PlainCall(thisMember)));
-    return outcome === "pending" ? expect.unreachable() : (outcome.warnings ?? []);
-  }
-
   /** Resolves with whether authentication was on when the member was allowed to serve clients. */
-  async start(member: Member, setup: Setup): Promise<boolean> {
-    const parts = {
-      member,
-      service: this.service(member),
-      log: silentLogger,
-      path: "f",
-      onDisk: () => ({ setup: this.disks.get(member.id) ?? this.onDisk }),
-      setup: validated(setup),
+  async start(
+    member: Member,
+    given: Setup | undefined,
+    { isFounder = false, flags = {} }: StartOptions = {},
+  ): Promise<boolean> {
+    const setup = given && validated(given);
+    const onDisk = () => {
+      const file = this.disks.get(member.id) ?? this.onDisk;
+      return { isEdited: file !== undefined && !Bun.deepEquals(validated(file), setup) };
     };
-    await new StartupApply(parts).allowsClients(() => {});
+    const log: Logger = {
+      ...silentLogger,
+      warn: (message, fields = {}) => this.warnings.push([message, ...Object.values(fields)].join(": ")),
+    };
+    const parts = { member, service: this.service(member), log, isFounder, onDisk };
+    const reconcilers = sourcesOf(setup, flags).map((source) => new Reconciler(parts, source));
+    for (const reconciler of reconcilers) await reconciler.allowsClients(() => {});
+    // As a real member does once it serves clients.
+    member.calls.answer(backupFlagsMethod, () => ({ isSuspended: false }));
     return member.state.auth.enabled;
   }
 
-  async restart(node: Node, setup: Setup): Promise<void> {
+  async restart(node: Node, setup: Setup | undefined, options?: StartOptions): Promise<void> {
     this.cluster.crash(node);
     const member = this.cluster.open(node);
-    await this.settle(member.ready().then(() => this.start(member, setup)));
-  }
-
-  /** Replaces the record of the members' files. */
-  async rewriteVersions(value: Record<string, string> | undefined): Promise<void> {
-    const fill = async (plan: Plan) => plan.record(appliedFilesKind, appliedFilesName, value);
-    const options = { dryRun: false, prune: false };
-    await this.settle(this.service(this.member).commit(options, new PlainCall(thisMember), fill));
-  }
-
-  /** As after a recovery: no member has started with a file yet, and only the baseline is left. */
-  async forgetVersions(): Promise<void> {
-    for (const node of this.cluster.nodes) {
-      this.cluster.crash(node);
-      await this.settle(this.cluster.open(node).ready());
-    }
-    await this.rewriteVersions(undefined);
+    this.cluster.clock.settle(member.ready());
+    await this.settle(this.start(member, setup, options));
   }
 
   hasRootPassword(password: string): Promise<boolean> {
@@ -133,30 +130,9 @@ export class Scene {
   }
 }
 
-/** Waits until the member's condition, as root sees it, contains `part`. */
-export async function expectStatus(
-  scene: Scene,
-  { member }: Node,
-  part: string,
-  condition = "setup-file",
-): Promise<void> {
-  const status = (): string => {
-    const found = member!.conditions.list().find(({ name }) => name === condition)!;
-    const { text, remedy = "" } = found.forRoot ?? found;
-    return `${found.advisory ? "warning" : found.state}: ${text} ${remedy}`;
-  };
-  for (let step = 0; step < 500 && !status().includes(part); step++) await scene.settle(Bun.sleep(1));
-  expect(status()).toContain(part);
-}
-
-export async function startWithLineage(
-  scene: Scene,
-  { member }: Node,
-  lineage: Lineage | undefined,
-  setup: Setup,
-): Promise<void> {
-  Object.defineProperty(member!.state, "lineage", { value: lineage });
-  await scene.settle(scene.start(member!, setup));
+export interface StartOptions {
+  readonly isFounder?: boolean;
+  readonly flags?: Parameters<typeof sourcesOf>[1];
 }
 
 interface ApplyOptions {

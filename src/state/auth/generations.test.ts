@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { reservedGenerationsLevel, revocationLevel } from "../../base/feature-level";
+import { agreedSetupLevel, reservedGenerationsLevel, revocationLevel } from "../../base/feature-level";
 import { openStateDatabase } from "../../storage/sqlite";
 import { graftState } from "../restore/graft";
 import { StateMachine } from "../state-machine";
@@ -72,6 +72,36 @@ test.each([
     expect(Object.fromEntries(reopened(state).auth.generations.all)).toEqual(expected);
   },
 );
+
+function changeSetup(state: StateMachine, change: "remove" | "add", isFromFile: boolean, version: number) {
+  const users = change === "add" ? { users: [{ name: Buffer.from("bob") }] } : { deletedUsers: ["bob"] };
+  const value = { ifAuthRevision: state.auth.revision, isFromFile, ...users };
+  apply(state, { case: "setup", value }, 1, { version, proposedAtMs: 2_000n });
+}
+
+test.each([
+  ["the file", "the file", agreedSetupLevel, 0],
+  ["the file", "keelson apply", agreedSetupLevel, 2_000],
+  ["the file", "ctl", agreedSetupLevel, 2_000],
+  ["keelson apply", "the file", agreedSetupLevel, 2_000],
+  // Release 0.8.0 applies these entries too, and does not know `isFromFile`.
+  ["the file", "the file", agreedSetupLevel - 1, 2_000],
+])("a user whom %s removes and %s adds at level %i has generation %i", (remover, adder, level, expected) => {
+  let state = open(level);
+  changeSetup(state, "remove", remover === "the file", level);
+  state = reopened(state);
+  if (adder === "ctl") change(state, "userAdd", "bob", 3_000, level);
+  else changeSetup(state, "add", adder === "the file", level);
+  expect(state.auth.userNames()).toContain("bob");
+  expect(state.auth.generationOf("bob")).toBe(expected);
+});
+
+test("a rollback of the file does not undo a revocation", () => {
+  const state = open(agreedSetupLevel);
+  change(state, "userRevoke", "bob", 1_000, agreedSetupLevel);
+  for (const step of ["remove", "add"] as const) changeSetup(state, step, true, agreedSetupLevel);
+  expect(state.auth.generationOf("bob")).toBe(1_000);
+});
 
 test("a revocation exceeds a reserved generation, even if the clock goes back", () => {
   const { generations } = open(reservedGenerationsLevel).auth;

@@ -65,7 +65,17 @@ export const recordVersionKind = declareValue({ name: "record_version", codec: n
 /** The read-only part of {@link NamedRecords}. */
 export type RecordReader = Pick<
   NamedRecords,
-  "version" | "get" | "versionOf" | "versionById" | "count" | "namesOf" | "list" | "changeOf" | "isOmitted"
+  | "version"
+  | "get"
+  | "versionOf"
+  | "versionById"
+  | "stampOf"
+  | "count"
+  | "namesOf"
+  | "list"
+  | "changeOf"
+  | "refusalOfAll"
+  | "isOmitted"
 >;
 
 interface ChangeOptions {
@@ -108,6 +118,12 @@ export class NamedRecords {
   /** Like {@link versionOf}, for the id of a kind that this release may not know. */
   versionById(kind: string, name: string): number {
     return this.#byKind.get(kind)?.get(name)?.version ?? 0;
+  }
+
+  /** Changes whenever a record of this kind is written or deleted. */
+  stampOf(kind: RecordKind<unknown>): string {
+    const rows = this.#rowsOf(kind) ?? new Map<string, Row>();
+    return `${rows.size}/${rows.values().reduce((newest, { version }) => Math.max(newest, version), 0)}`;
   }
 
   count(kind: RecordKind<unknown>): number {

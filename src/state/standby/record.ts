@@ -51,7 +51,7 @@ const BacklogBasisShape = Type.Object({
 });
 export type BacklogBasis = JsonOf<typeof BacklogBasisShape>;
 
-/** The fields that the leader's engine sets directly. All times are log time. Release 0.7.0 keeps unknown fields. */
+/** The fields that the leader's engine sets directly. All times are log time. */
 const findings = {
   /** The source's cluster id, in hex. Set when the first copy starts. */
   source: optional(Type.String()),

@@ -95,9 +95,12 @@ export class Release {
   }
 
   /** Connects to the client Service, with the CA and the password from the release's Secrets if it has them. */
-  client(user: string, certificate: ClientTls = {}): GrpcClient {
+  client(
+    user: string,
+    certificate: ClientTls = {},
+    password = { ...this.secret("root"), ...this.secret("users") }[`${user}-password`],
+  ): GrpcClient {
     const { clusterIP } = this.kubernetes.cache.services.get(`${this.namespace}/${this.name}`)!.spec;
-    const password = { ...this.secret("root"), ...this.secret("users") }[`${user}-password`];
     const serverName = `${this.name}.${this.namespace}.svc.${clusterDomain}`;
     const hasTls = "ca.crt" in this.secret("tls");
     return new GrpcClient({

@@ -51,6 +51,18 @@ test("quotas are passed to the apply file, with large numbers in full", async ()
   );
 });
 
+test.each([
+  [{}, "{}\n"],
+  [{ extraEnv: [{ name: "KEELSON_APPLY_FILE", value: "/own.yaml" }] }, undefined],
+  [{ extraEnvFrom: [{ configMapRef: { name: "own" } }] }, undefined],
+  [{ extraArgs: ["--config-file=/own.yaml"] }, undefined],
+])("with nothing to apply and the values %j, the apply file is %j", async (values, file) => {
+  const objects = await render({ auth: { enabled: false }, ...values });
+  expect<unknown>(find<DataObject>(objects, "ConfigMap").data!["apply.yaml"]).toBe(file);
+  const { args } = podOf(objects, "StatefulSet").spec.containers[0]!;
+  expect(args!.some((word) => word.startsWith("--apply-file"))).toBe(file !== undefined);
+});
+
 test("issuers are passed to the apply file, and only members that need it get a service account token", async () => {
   const corp = {
     name: "corp",

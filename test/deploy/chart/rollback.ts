@@ -1,9 +1,9 @@
-/** The manual's steps for Helm: an upgrade from an earlier release with the feature level held, and its rollback. */
+/** The manual's steps for Helm: an upgrade from the last release with the feature level held, and its rollback. */
 import { expect } from "bun:test";
 import { join } from "node:path";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
 import { runToEnd } from "../../tools/install";
-import { ensureReleased, type Release as Version, releases } from "../../tools/released";
+import { ensureReleased, lastRelease, releasedLevel } from "../../tools/released";
 import { scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
 import type { Kubernetes } from "../kubernetes/kubelet";
@@ -11,13 +11,12 @@ import { chartDir } from "./helm";
 import { createNamespace, eventually, Release, timeoutSeconds } from "./release";
 import { Writer, writerPrefix } from "./writer";
 
-export const releasedImageTag = (version: Version): string => `released-${version}`;
+export const releasedImageTag = `released-${lastRelease}`;
 
-export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): Promise<void> {
-  const release = new Release(kubernetes, `held-${version.replaceAll(".", "-")}`);
-  const { featureLevel } = releases[version];
+export async function runHeldUpgrade(kubernetes: Kubernetes): Promise<void> {
+  const release = new Release(kubernetes, "held");
   const releasedChart = join(scratchDir("chart"), "keelson");
-  runToEnd([ensureReleased(version), "init", "helm", releasedChart]);
+  runToEnd([ensureReleased(), "init", "helm", releasedChart]);
   const values = { backup: { to: ["/backups/db"], existingClaim: "backups" } };
   const run = (...words: string[]): Promise<string> =>
     eventually(async () => {
@@ -37,7 +36,7 @@ export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): 
     await release.request("POST", "persistentvolumeclaims", { metadata: { name: "backups" }, spec });
     await release.helm(["install", "db", releasedChart, "--wait"], {
       ...values,
-      image: { tag: releasedImageTag(version) },
+      image: { tag: releasedImageTag },
     });
     writer = new Writer(() => release.client("root"));
     await moreWrites();
@@ -47,12 +46,12 @@ export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): 
       ...["cluster", "ca", server, "peer-ca", "peer-tls"].map((one) => release.secret(one)),
     ];
     const before = secrets("users", "tls");
-    await release.helm(["upgrade", "db", chartDir, "--wait"], { ...values, holdFeatureLevel: featureLevel });
+    await release.helm(["upgrade", "db", chartDir, "--wait"], { ...values, holdFeatureLevel: releasedLevel });
     expect(secrets("root", "server-tls")).toEqual(before);
     await eventually(async () => {
       const holds = (await status()).conditions!.filter(({ name }) => name === "feature-level");
       expect(holds.map(({ text }) => text)).toEqual(
-        Array(3).fill(expect.stringContaining(`Holding the feature level at ${featureLevel}`)),
+        Array(3).fill(expect.stringContaining(`Holding the feature level at ${releasedLevel}`)),
       );
     });
     await moreWrites();
@@ -63,14 +62,14 @@ export async function runHeldUpgrade(kubernetes: Kubernetes, version: Version): 
     await moreWrites();
     await writer.stop();
     expect(release.pods().map(({ pod }) => pod.spec.containers[0]!.image)).toEqual(
-      Array(3).fill(`keelson:${releasedImageTag(version)}`),
+      Array(3).fill(`keelson:${releasedImageTag}`),
     );
-    expect((await status()).featureLevel).toBe(featureLevel);
+    expect((await status()).featureLevel).toBe(releasedLevel);
     expect(await eventually(() => writer!.missing())).toEqual([]);
     const backups = join(kubernetes.kubelet.node.claimDirectory(release.namespace, "backups"), "db");
     const restored = join(scratchDir("restored"), "snapshot.db");
-    runToEnd([ensureReleased(version), "snapshot", "fetch", backups, restored]);
-    const keys = runToEnd([ensureReleased(version), "sql", restored, "SELECT key FROM keys"]);
+    runToEnd([ensureReleased(), "snapshot", "fetch", backups, restored]);
+    const keys = runToEnd([ensureReleased(), "sql", restored, "SELECT key FROM keys"]);
     expect(keys.split(writerPrefix).length - 1).toBeGreaterThanOrEqual(written);
     await release.helm(["uninstall", "db"]);
   } catch (error) {

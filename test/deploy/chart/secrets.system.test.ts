@@ -26,7 +26,7 @@ let kubeconfig: string;
 let apiServer: ChildProcess | undefined;
 
 beforeAll(async () => {
-  runToEnd([ensureReleased("0.8.0"), "init", "helm", releasedChart]);
+  runToEnd([ensureReleased(), "init", "helm", releasedChart]);
   store = await startKeelson({ flags: ["--unsafe-no-fsync"] });
   const [port] = await freePorts(1);
   const flags = "--advertise-address=127.0.0.1 --endpoint-reconciler-type=none";
@@ -186,6 +186,25 @@ test.each([true, false])(
     await expectMoved({ ...files, "secrets/root-password": btoa("changed") });
   },
 );
+
+test("a rollback keeps the passwords after an upgrade that has dropped all users", async () => {
+  const run = (...args: string[]) => helmIn("dropped", [...args, "--set=tls.enabled=false"]);
+  await run("install", "db", chartDir, "--create-namespace", "--set=auth.users[0].name=web");
+  const files = await mountedFiles("dropped");
+  const output = await run("upgrade", "db", chartDir, "--set=auth.enabled=false");
+  expect(output).toContain("no longer list these users: web.");
+  expect(output).toContain("does not disable authentication");
+  // Helm 3 needs them in the release for the rollback.
+  const secrets = objectsIn(await helmIn("dropped", ["get", "manifest", "db"])).filter(
+    ({ kind }) => kind === "Secret",
+  );
+  expect(secrets.map(({ metadata }) => metadata.name)).toContainValues([
+    "db-keelson-root",
+    "db-keelson-users",
+  ]);
+  await helmIn("dropped", ["rollback", "db", "--no-hooks"]);
+  expect(await mountedFiles("dropped")).toEqual(files);
+});
 
 test("the manual's command for Argo CD creates all that the pods mount, and keeps it when a user is added", async () => {
   await api.request("POST", "/api/v1/namespaces", { metadata: { name: "gitops" } });

@@ -3,11 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { version } from "../../../package.json";
 import { apiServerTool, controllerManagerTool, helmTool } from "../../tools/kubernetes";
 import { ensureDebianProgram } from "../../tools/install";
-import { ensureReleased, recentReleases } from "../../tools/released";
+import { ensureReleased, lastRelease } from "../../tools/released";
 import { minioTool } from "../../tools/s3";
 import { scratchDir } from "../../tools/server";
 import { keelsonImage } from "../containers/image";
 import { type Kubernetes, startKubernetes } from "../kubernetes/kubelet";
+import { runAccessChanges } from "./access-changes";
 import { runWithClientCertificates, runWithExistingSecrets, runWithoutSecurity } from "./configurations";
 import { releasedImageTag, runHeldUpgrade } from "./rollback";
 import { nextImageTag, Scenario } from "./scenario";
@@ -18,7 +19,7 @@ import { validateVariants } from "./variants";
 export function installTools(): void {
   for (const tool of [helmTool, apiServerTool, controllerManagerTool, minioTool]) tool.ensure();
   for (const program of ["curl", "openssl"] as const) ensureDebianProgram(program);
-  for (const release of recentReleases) ensureReleased(release);
+  ensureReleased();
 }
 
 interface Step {
@@ -58,10 +59,8 @@ function stepsOf(kubernetes: Kubernetes, scenario: Scenario): Step[] {
         return `${scenario.writer.acknowledged.length} acknowledged, ${scenario.writer.failedCount} failed`;
       },
     },
-    ...recentReleases.map((release) => ({
-      name: `hold the feature level and roll back to ${release}`,
-      run: () => runHeldUpgrade(kubernetes, release),
-    })),
+    { name: `hold the feature level and roll back to ${lastRelease}`, run: () => runHeldUpgrade(kubernetes) },
+    { name: "enable authentication, remove a user and roll back", run: () => runAccessChanges(kubernetes) },
     { name: "without TLS and authentication", run: () => runWithoutSecurity(kubernetes), isFullOnly: true },
     { name: "with existing Secrets", run: () => runWithExistingSecrets(kubernetes), isFullOnly: true },
     { name: "with client certificates", run: () => runWithClientCertificates(kubernetes), isFullOnly: true },
@@ -97,12 +96,7 @@ export async function runSteps({ isFull, nextBinary, only }: StepOptions): Promi
   const kubernetes = await startKubernetes(scratchDir("kubernetes"), {
     [`keelson:${version}`]: image,
     [`keelson:${nextImageTag}`]: nextBinary === undefined ? image : keelsonImage(nextBinary),
-    ...Object.fromEntries(
-      recentReleases.map((release) => [
-        `keelson:${releasedImageTag(release)}`,
-        keelsonImage(ensureReleased(release)),
-      ]),
-    ),
+    [`keelson:${releasedImageTag}`]: keelsonImage(ensureReleased()),
   });
   const scenario = new Scenario(kubernetes);
   const failure = Promise.race([kubernetes.failure, firstCrash(kubernetes)]);

@@ -49,7 +49,7 @@ const samples: Values = {
   "standby.endpoints": ["https://x"],
   "s3.endpoint": "https://x",
   leaderPriority: [1],
-  holdFeatureLevel: 8,
+  holdFeatureLevel: 9,
   quotaBackendBytes: 1,
   "persistence.size": "1Gi",
   "metrics.prometheusRule.consoleUrl": "https://x",
@@ -98,11 +98,8 @@ function* changes(
   }
 }
 
-const releasedCharts = (["0.3.0", "0.4.0"] as const).map((release) => {
-  const chart = join(scratchDir("chart"), "keelson");
-  runToEnd([ensureReleased(release), "init", "helm", chart]);
-  return chart;
-});
+const releasedChart = join(scratchDir("chart"), "keelson");
+runToEnd([ensureReleased(), "init", "helm", releasedChart]);
 
 const rendered = new Map<string, Promise<string>>();
 
@@ -122,7 +119,7 @@ const allChanges = [...changes(schema, [], fixed, merged(defaults, fixed))].filt
   ([name]) => name !== "createSecrets",
 );
 
-/** Earlier releases accepted these changes, although the protection that they ask for had no effect. */
+/** The last release accepted these changes, although the protection that they ask for had no effect. */
 const protective = new Set([
   "auth.enabled",
   "backup.schedule",
@@ -139,8 +136,8 @@ test.each(allChanges)("%s is used, rejected or named in a warning", async (name,
   // A rejection counts only if it is one of the chart's own explanations.
   if (outcome.startsWith("Error")) {
     expect(outcome).toContain("execution error at (keelson/templates/checks.yaml");
-    for (const chart of protective.has(name) ? [] : releasedCharts)
-      await expect(helm(["template", "db", chart], merged(others, change))).rejects.toThrow();
+    if (!protective.has(name))
+      await expect(helm(["template", "db", releasedChart], merged(others, change))).rejects.toThrow();
   }
 });
 
@@ -166,8 +163,7 @@ test.each([
   [{ podSecurityContext: { enabled: "ignored" } }, "podSecurityContext.enabled"],
   [{ global: { imagePullSecrets: "ignored" } }, "global.imagePullSecrets"],
   [{ global: { storageClass: { name: "ignored" } } }, "global.storageClass"],
-])("%j, which 0.3.0 accepted, is a warning", async (values, text) => {
-  await helm(["template", "db", releasedCharts[0]!], values);
+])("%j is a warning", async (values, text) => {
   expect((await warningsOf(values)).join()).toContain(text);
   expect(await manifests({ ...withoutSecrets, ...values })).not.toContain("ignored");
 });

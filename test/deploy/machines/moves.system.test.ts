@@ -1,6 +1,6 @@
 /** Machines get other addresses, are copied, and are reused. Only a move may take a member's place. */
 import { expect } from "bun:test";
-import { cpSync, readFileSync } from "node:fs";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { noteIn } from "../../../src/config/stored-member";
 import { receiptsIntervalMs } from "../../../src/member/membership/receipts";
@@ -8,7 +8,7 @@ import { which } from "../../tools/install";
 import { isFullLevel } from "../../tools/level";
 import { isolatedTest } from "../containers/isolation";
 import type { Machine } from "./machine";
-import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand, urlOf } from "./readme-cluster";
+import { ensureCurl, eventually, founders, ReadmeCluster, readmeCommand } from "./readme-cluster";
 
 function machineTest(name: string, count: number, scenario: (cluster: ReadmeCluster) => Promise<void>): void {
   isolatedTest(import.meta.path, name, () => ReadmeCluster.run(count, scenario), ensureCurl);
@@ -98,36 +98,35 @@ fullLevelTest(
 );
 
 /** Leaves db-2 and the old machine db-3 running. They would be a majority, and neither has the last write. */
-async function moveAndCutPower(
-  cluster: ReadmeCluster,
-  flags: string,
-  untilRecorded: () => Promise<void>,
-): Promise<void> {
-  await cluster.start(founders, readmeCommand + flags);
+async function moveAndCutPower(cluster: ReadmeCluster): Promise<void> {
+  await cluster.start();
   await untilMembersStored(cluster.on("db-3"));
   await cluster.on("db-3").stop();
   copy(cluster, "db-3", "db-4");
-  cluster.on("db-4").start(movedCommand + flags);
-  await untilRecorded();
+  cluster.on("db-4").start(movedCommand);
+  await eventually(async () =>
+    expect(await cluster.keelson("ctl member list")).toContain("https://db-4:2380"),
+  );
+  await Bun.sleep(receiptsIntervalMs + 3_000);
   await eventually(async () => expect(await cluster.get("db-2", "/api/v1/kv/greeting")).toBe("hello"));
   await cluster.on("db-2").stop();
   await eventually(async () =>
     expect(await cluster.keelson("ctl put greeting acknowledged")).toContain("OK"),
   );
   for (const name of ["db-1", "db-4"]) await cluster.on(name).stop();
-  for (const name of ["db-2", "db-3"]) cluster.on(name).start(readmeCommand + flags);
+  for (const name of ["db-2", "db-3"]) cluster.on(name).start(readmeCommand);
 }
 
-async function expectRecovery(cluster: ReadmeCluster, flags: string): Promise<void> {
-  cluster.on("db-1").start(readmeCommand + flags);
-  cluster.on("db-4").start(movedCommand + flags);
+async function expectRecovery(cluster: ReadmeCluster): Promise<void> {
+  cluster.on("db-1").start(readmeCommand);
+  cluster.on("db-4").start(movedCommand);
   for (const name of ["db-1", "db-2", "db-4"])
     await eventually(async () => expect(await cluster.get(name, "/api/v1/kv/greeting")).toBe("acknowledged"));
   await cluster.untilWaiting("db-3", leftBehind);
 
   // The old machine has the member's host name, but must not keep the member from restarting.
   await cluster.on("db-4").stop();
-  cluster.on("db-4").start(movedCommand + flags);
+  cluster.on("db-4").start(movedCommand);
   await eventually(async () => expect(await cluster.get("db-4", "/readyz")).toBe("ok\n"));
 }
 
@@ -135,33 +134,9 @@ fullLevelTest(
   "the data that a moved member left behind does not vote after a power cut",
   4,
   async (cluster) => {
-    await moveAndCutPower(cluster, "", async () => {
-      await eventually(async () =>
-        expect(await cluster.keelson("ctl member list")).toContain("https://db-4:2380"),
-      );
-      await Bun.sleep(receiptsIntervalMs + 3_000);
-    });
+    await moveAndCutPower(cluster);
     await cluster.untilWaiting("db-2", "db-3 is outdated");
-    await expectRecovery(cluster, "");
-  },
-);
-
-machineTest(
-  "below feature level 9, the data that a moved member left behind is rejected",
-  4,
-  async (cluster) => {
-    const held = " --hold-feature-level 8";
-    // Only a snapshot shows when the leader has recorded the move.
-    const snapshot = join(cluster.on("db-2").home, "snapshot.db");
-    const connection = `--cluster-secret-file cluster.secret --endpoints ${urlOf("db-1")}`;
-    await moveAndCutPower(cluster, held, () =>
-      eventually(async () => {
-        await cluster.on("db-2").run(`keelson ctl snapshot save ${snapshot} ${connection} 2>&1`);
-        expect(/acknowledged\\+":\{/.test(readFileSync(snapshot, "latin1"))).toBe(true);
-      }),
-    );
-    await cluster.untilWaiting("db-3", "acknowledged entries that this log lacks");
-    await expectRecovery(cluster, held);
+    await expectRecovery(cluster);
   },
 );
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { newestLevel } from "../../../src/base/feature-level";
 import { manualBlock } from "../../tools/manual";
 import { isFullLevel } from "../../tools/level";
-import { ensureReleased } from "../../tools/released";
+import { ensureReleased, releasedLevel } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
 import {
   addAdmin,
@@ -14,7 +14,6 @@ import {
   expectNoStart,
   expectRefusal,
   failingFlags,
-  holdFeatureLevel,
   install,
 } from "./installing";
 import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
@@ -26,6 +25,8 @@ const tls = (folder: string) =>
 const setupWith = (roles: string) =>
   `echo 'users: [{name: web, passwordFile: web.password, roles: [${roles}]}]'`;
 const outdated = "(keelson status || true) | grep 'outdated copy'";
+/** Leaves a service as 0.5.0 installed it. The next run of the last release's installer lists its copies without originals. */
+const deleteRecords = "rm /etc/keelson/copies.json; sed -i '/^# Checksums/d' /etc/keelson/keelson.env";
 
 function variationInCi(name: string, body: (machine: SystemdMachine) => Promise<void>): void {
   const run = async () => {
@@ -37,9 +38,7 @@ function variationInCi(name: string, body: (machine: SystemdMachine) => Promise<
   };
   isolatedTest(import.meta.path, name, run, () => {
     ensureSiteTools();
-    ensureReleased("0.4.0");
-    ensureReleased("0.5.0");
-    ensureReleased("0.7.0");
+    ensureReleased();
   });
 }
 
@@ -190,24 +189,22 @@ variation(
   },
 );
 
-variation(
-  "a service of 0.5.0 keeps working, and each run reports its copies until their originals are named",
-  async (machine) => {
-    copyFileSync(ensureReleased("0.5.0"), join(machine.home, "released"));
-    await machine.run(
-      `cp /usr/local/bin/keelson .; echo secret > /srv/web.password; ${setupWith("root")} > /srv/apply.yaml`,
-    );
-    await start(machine, "./released --apply-file /srv/apply.yaml");
-    await succeeds(machine, forced.replace("keelson", "./released"));
-    await machine.run(`${setupWith("")} > /srv/apply.yaml`);
-    for (const command of [forced.replace("keelson", "./keelson"), forced])
-      expect(await succeeds(machine, command)).toContain("/etc/keelson/apply.yaml may be an outdated copy");
-    expect(await machine.run("systemctl show -p RemoveIPC keelson")).toBe("RemoveIPC=no\n");
-    await succeeds(machine, `${forced} -- --apply-file /srv/apply.yaml`);
-    expect(await machine.run("keelson ctl user get web")).not.toContain("root");
-    expect(await succeeds(machine, forced)).not.toContain("outdated");
-  },
-);
+variation("each run reports the copies without a recorded original until it is named", async (machine) => {
+  copyFileSync(ensureReleased(), join(machine.home, "released"));
+  await machine.run(
+    `cp /usr/local/bin/keelson .; echo secret > web.password; ${setupWith("root")} > apply.yaml`,
+  );
+  await start(machine, "./released --apply-file apply.yaml");
+  const released = forced.replace("keelson", "./released");
+  await succeeds(machine, `${released}; ${deleteRecords}; ${released}`);
+  await machine.run(`${setupWith("")} > apply.yaml`);
+  for (const command of [forced.replace("keelson", "./keelson"), forced])
+    expect(await succeeds(machine, command)).toContain("/etc/keelson/apply.yaml may be an outdated copy");
+  expect(await machine.run("systemctl show -p RemoveIPC keelson")).toBe("RemoveIPC=no\n");
+  await succeeds(machine, `${forced} -- --apply-file apply.yaml`);
+  expect(await machine.run("keelson ctl user get web")).not.toContain("root");
+  expect(await succeeds(machine, forced)).not.toContain("outdated");
+});
 
 variationInCi(
   "a master key is rotated to a file of the same name, and neither key is overwritten",
@@ -497,7 +494,7 @@ variation("a restore keeps the rotated secret, and can back up to its source", a
 });
 
 variation("a failed upgrade keeps the new release if the data already requires it", async (machine) => {
-  copyFileSync(ensureReleased("0.4.0"), join(machine.home, "released"));
+  copyFileSync(ensureReleased(), join(machine.home, "released"));
   await machine.run(
     `${addFailure}; sed -i 's/"test/"sleep 4; test/' /etc/systemd/system/keelson.service.d/fail.conf`,
   );
@@ -521,22 +518,25 @@ variation(
 );
 
 variation(
-  "a service of 0.5.0 with a configuration file and drop-ins is upgraded and rolled back",
+  "a service with an unrecorded configuration file and drop-ins is upgraded and rolled back",
   async (machine) => {
     const [released, current] = ["./released", "./keelson"].map((path) => forced.replace("keelson", path));
     const dropIn = (line: string) =>
       `printf '[Service]\\n${line}\\n' > /etc/systemd/system/keelson.service.d/key.conf`;
     const settings = () => machine.run("grep -E 'TXN|COUNT|LOG_LEVEL' /etc/keelson/keelson.env");
-    copyFileSync(ensureReleased("0.5.0"), join(machine.home, "released"));
+    copyFileSync(ensureReleased(), join(machine.home, "released"));
     await machine.run(`cp /usr/local/bin/keelson .; printf 'max-txn-ops: 200\\nsnapshot-count: 999\\n' > k.yaml
     echo vault:x:900: >> /etc/group; keelson keygen /srv/key; chgrp vault /srv/key; chmod 640 /srv/key
     mkdir -p /etc/systemd/system/keelson.service.d; ${dropIn("SupplementaryGroups=vault")}`);
     await succeeds(
       machine,
       `${released} -- --config-file k.yaml --encryption-key-command 'cat \${CREDENTIALS_DIRECTORY:-/srv}/key'
-    keelson ctl put greeting hello; sed -i /COUNT/d /etc/keelson/keelson.env; ${released} -- --max-txn-ops 300`,
+    keelson ctl put greeting hello; sed -i /COUNT/d /etc/keelson/keelson.env; ${deleteRecords}
+    ${released} -- --max-txn-ops 300`,
     );
-    expect(await succeeds(machine, `${current} ${holdFeatureLevel("0.5.0")}`)).not.toContain("warning");
+    expect(await succeeds(machine, `${current} -- --hold-feature-level ${releasedLevel}`)).not.toContain(
+      "warning",
+    );
     expect(await succeeds(machine, `${forced} -- --config-file k.yaml`)).toContain("ignoring max-txn-ops");
     expect(await settings()).toBe("KEELSON_MAX_TXN_OPS=300\n");
 
@@ -558,7 +558,7 @@ variationInCi(
     const byManual = (mark: string) => manualBlock(mark).replace("--install", "--install -y --force");
     const expectLevel = (level: number) =>
       machine.untilSucceeds(`keelson status | grep 'feature level ${level}'`);
-    copyFileSync(ensureReleased("0.8.0"), join(machine.home, "keelson-0.8.0"));
+    copyFileSync(ensureReleased(), join(machine.home, "keelson-0.8.0"));
     await succeeds(
       machine,
       `cp /usr/local/bin/keelson .; ${forced.replace("keelson", "./keelson-0.8.0")} -- --name db`,
@@ -629,7 +629,6 @@ variation(
     ]) {
       await machine.run(`${change}; ${refresh}`);
       await machine.untilSucceeds(isRejected);
-      // A rollback to 0.5.0 would accept whatever the copy contains.
       expect((await machine.attempt("grep -rFf presented /etc/keelson")).code).toBe(1);
       expect(await succeeds(machine, forced)).toContain("the admin token is disabled");
       await machine.run(

@@ -113,11 +113,11 @@ isolatedTest(
 
 isolatedTest(
   import.meta.path,
-  "members of 0.4.0 with their own certificates and disks become services of this release, but not while one is down",
+  "members of the last release with their own certificates and disks become services of this release, but not while one is down",
   async () => {
     await using site = await startSite();
     const machines: SystemdMachine[] = [];
-    for (const name of ["db-1", "db-2", "db-3"]) machines.push(await site.add(name, ensureReleased("0.4.0")));
+    for (const name of ["db-1", "db-2", "db-3"]) machines.push(await site.add(name, ensureReleased()));
     const [first, second, third] = machines as [SystemdMachine, SystemdMachine, SystemdMachine];
     await first.run("keelson certs db-1 db-2 db-3; for host in db-2 db-3; do scp -r certs $host:; done");
     const flags = `--peers db-1,db-2,db-3 --certs-dir certs --client-cert-auth=false`;
@@ -142,6 +142,6 @@ isolatedTest(
   },
   () => {
     ensureSiteTools();
-    ensureReleased("0.4.0");
+    ensureReleased();
   },
 );

@@ -1,6 +1,5 @@
 /** What the tests of `init systemd --install` share. */
 import { expect } from "bun:test";
-import { type Release, releases } from "../../tools/released";
 import type { SystemdMachine } from "./site";
 
 export const install = "sudo keelson init systemd --install";
@@ -14,11 +13,6 @@ export const asAdmin = "setpriv --reuid=1000 --regid=1000 --clear-groups";
 export const addFailure = `mkdir -p /etc/systemd/system/keelson.service.d
   printf '[Service]\\nExecStartPost=/bin/sh -c "test x$$KEELSON_MAX_TXN_OPS != x666"\\n' > /etc/systemd/system/keelson.service.d/fail.conf`;
 export const failingFlags = "--max-txn-ops 666";
-
-/** The server flags of an upgrade after which a rollback to `release` remains possible. */
-export function holdFeatureLevel(release: Release): string {
-  return `-- --hold-feature-level ${releases[release].featureLevel}`;
-}
 
 /** The installed files, the member's process, and the place and owner of its data. */
 export function stateOf(machine: SystemdMachine): Promise<string> {

@@ -4,9 +4,8 @@ import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildExecutable } from "../../tools/executable";
 import { manualBlock } from "../../tools/manual";
-import { ensureReleased } from "../../tools/released";
 import { isolatedTest } from "../containers/isolation";
-import { holdFeatureLevel, install } from "./installing";
+import { install } from "./installing";
 import { ensureSiteTools, startSite, type SystemdMachine } from "./site";
 
 /** Replaces only the executable, so that the unit stays as this version wrote it. */
@@ -24,32 +23,24 @@ async function expectJitInChildren(machine: SystemdMachine): Promise<void> {
 
 isolatedTest(
   import.meta.path,
-  "the AOT build runs with the drop-in, and 0.6.0 and the JIT build run once it is removed",
+  "the AOT build runs with the drop-in, and the JIT build runs once it is removed",
   async () => {
     await using site = await startSite();
-    const machine = await site.add("db-1", ensureReleased("0.6.0"));
+    const machine = await site.add("db-1");
     await machine.run("install -d -o 2379 /var/backups/keelson");
     await machine.run(`${install} -y -- --backup-to /var/backups/keelson --backup-schedule daily`);
-    copyFileSync(site.executable, join(machine.home, "keelson"));
-    await machine.run(`${install.replace("keelson", "./keelson")} -y --force ${holdFeatureLevel("0.6.0")}`);
     await expectJitInChildren(machine);
 
-    for (const [round, other] of [buildExecutable("jit"), ensureReleased("0.6.0")].entries()) {
-      await replaceExecutable(machine, site.executable);
-      await machine.run(manualBlock("deny write execute"));
-      // A write calls the C library, a snapshot starts a Worker, and a backup starts a helper process.
-      await machine.run(`keelson ctl put round ${round}; keelson snapshot save ${round}.db`);
-      await machine.untilSucceeds("keelson backup now");
+    await machine.run(manualBlock("deny write execute"));
+    // A write calls the C library, a snapshot starts a Worker, and a backup starts a helper process.
+    await machine.run("keelson ctl put greeting hello; keelson snapshot save snapshot.db");
+    await machine.untilSucceeds("keelson backup now");
 
-      await replaceExecutable(machine, other);
-      expect((await machine.attempt("systemctl start keelson")).code).toBe(1);
-      await machine.untilSucceeds("journalctl --unit=keelson --lines=10 | grep MemoryDenyWriteExecute=no");
-      await machine.run(`${manualBlock("allow write execute")}\nsystemctl restart keelson`);
-      expect(await machine.run("keelson ctl get round")).toBe(`round\n${round}\n`);
-    }
+    await replaceExecutable(machine, buildExecutable("jit"));
+    expect((await machine.attempt("systemctl start keelson")).code).toBe(1);
+    await machine.untilSucceeds("journalctl --unit=keelson --lines=10 | grep MemoryDenyWriteExecute=no");
+    await machine.run(`${manualBlock("allow write execute")}\nsystemctl restart keelson`);
+    expect(await machine.run("keelson ctl get greeting")).toBe("greeting\nhello\n");
   },
-  () => {
-    ensureSiteTools();
-    ensureReleased("0.6.0");
-  },
+  ensureSiteTools,
 );

@@ -93,7 +93,10 @@ securityContext:
   {{- include "keelson.securityContext" .Values.securityContext | nindent 2 }}
 {{- end }}
 
-{{/* The contents of --apply-file. It is empty if there is nothing to apply. */}}
+{{/*
+The contents of --apply-file. Members without a file change nothing, so removing the last entry takes a file that lists
+nothing. There is none only if it could override a file from the extra values.
+*/}}
 {{- define "keelson.applyFile" -}}
 {{- $file := dict -}}
 {{- if .Values.auth.enabled -}}
@@ -124,7 +127,23 @@ securityContext:
   {{- $_ := set $backup "logInterval" (.Values.backup.logInterval | default "off") -}}
   {{- $_ := set $file "backup" $backup -}}
 {{- end -}}
-{{- with $file }}{{ toYaml . }}{{ end -}}
+{{- $mayHaveOwn := or .Values.extraEnvFrom (regexMatch "(?i)(apply|config).file" (toJson (list .Values.extraArgs .Values.extraEnv))) -}}
+{{- if or $file (not $mayHaveOwn) }}{{ toYaml $file }}{{ end -}}
+{{- end }}
+
+{{/* The file of the revision that this one replaces. It is empty without access to the cluster. */}}
+{{- define "keelson.liveApplyFile" -}}
+{{ dig "data" "apply.yaml" "" (lookup "v1" "ConfigMap" .Release.Namespace (include "keelson.fullname" .)) }}
+{{- end }}
+
+{{/* The names of the users that this revision removes from the file, as text. */}}
+{{- define "keelson.removedUsers" -}}
+{{- $names := list -}}
+{{- if include "keelson.applyFile" . -}}
+  {{- range (include "keelson.liveApplyFile" . | fromYaml).users }}{{ $names = append $names .name }}{{ end -}}
+{{- end -}}
+{{- range .Values.auth.users }}{{ $names = without $names .name }}{{ end -}}
+{{ without $names "root" | join ", " }}
 {{- end }}
 
 {{/* Prints a string or a whole number. Helm would print a large number with an exponent. */}}

@@ -1,4 +1,4 @@
-{{/* Values that have no effect. Earlier releases accepted them, so they fail an upgrade only if they should protect something: see checks.yaml. */}}
+{{/* Values that have no effect. They fail an installation or upgrade only if they should protect something: see checks.yaml. */}}
 {{- define "keelson.warnings" -}}
 {{- $v := .Values }}
 {{- if not (dig "enabled" true (pick $v "enabled")) }}

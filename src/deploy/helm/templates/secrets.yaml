@@ -23,6 +23,17 @@
 {{- include "keelson.keptSecret" (list $ "-users" "Opaque" $users) }}
 {{- end }}
 
+{{- /* Unused passwords stay in the release. Helm 3 cannot roll back to a kept Secret that the current revision lacks. */}}
+{{- range $suffix, $isRendered := dict "-root" (get $passwords "-root") "-users" (or $users $hasRoot) }}
+{{- if not $isRendered }}
+{{- $live := lookup "v1" "Secret" $.Release.Namespace (print (include "keelson.fullname" $) $suffix) }}
+{{- /* A Secret with that name may also be the user's own, or a parent chart's. */}}
+{{- if and $live.data (dig "metadata" "labels" "helm.sh/chart" "" $live | hasPrefix (print $.Chart.Name "-")) }}
+{{- include "keelson.keptSecret" (list $ $suffix "Opaque" $live.data) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- /* The same CAs and certificates as cert-manager issues in certificates.yaml. */}}
 {{- $name := include "keelson.fullname" . }}
 {{- $tls := .Values.tls }}

@@ -24,7 +24,7 @@ spec:
       labels:
         {{- merge (include "keelson.memberLabels" . | fromYaml) $v.podLabels $v.commonLabels | toYaml | nindent 8 }}
       annotations:
-        {{- /* Members apply the file when they start. */}}
+        {{- /* The file takes effect when a majority of the pods has restarted with it. */}}
         checksum/apply: {{ print $applyFile (include "keelson.passwords" .) | sha256sum | quote }}
         {{- with $v.podAnnotations }}
         {{- toYaml . | nindent 8 }}
@@ -111,7 +111,6 @@ spec:
             - name: ETCDCTL_CACERT
               value: /etc/keelson/tls/ca.crt
             {{- end }}
-            {{- /* Not a flag, with which the image of an older release would not start. */}}
             {{- with $v.holdFeatureLevel }}
             - name: KEELSON_HOLD_FEATURE_LEVEL
               value: {{ int . | quote }}

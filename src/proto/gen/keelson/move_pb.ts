@@ -66,7 +66,7 @@ export type MoveInRequest = Message<"keelson.MoveInRequest"> & {
   resetFromRevision: bigint;
 
   /**
-   * Sent without the other fields. From release 0.7.0.
+   * Sent without the other fields.
    *
    * @generated from field: keelson.StandbyRequest standby = 7;
    */
@@ -151,7 +151,7 @@ export enum StandbyRequest_Action {
   RELEASE = 3,
 
   /**
-   * Also removes the passwords that the source may have replaced. Not a field, which older releases would ignore.
+   * Also removes the passwords that the source may have replaced. Not a field, which release 0.8.0 would ignore.
    *
    * @generated from enum value: RELEASE_WITHOUT_OLD_PASSWORDS = 4;
    */
@@ -187,42 +187,42 @@ export type MoveInResponse = Message<"keelson.MoveInResponse"> & {
   revision: bigint;
 
   /**
-   * Whether the cluster stores MoveBatch.Auth.generations, which it does from feature level 7.
+   * Whether the cluster stores MoveBatch.Auth.generations. Only release 0.8.0 may not, until all its members have started.
    *
    * @generated from field: bool keeps_generations = 4;
    */
   keepsGenerations: boolean;
 
   /**
-   * Whether the cluster supports reset_from_revision, which it does from feature level 7.
+   * Whether the cluster supports reset_from_revision. Equal to keeps_generations.
    *
    * @generated from field: bool can_reset = 5;
    */
   canReset: boolean;
 
   /**
-   * Only in the response to a query, from release 0.5.0.
+   * Only in the response to a query.
    *
    * @generated from field: keelson.MoveInResponse.Settings settings = 6;
    */
   settings?: MoveInResponse_Settings | undefined;
 
   /**
-   * The latest migration, which has ended unless `source` names it. From release 0.6.0.
+   * The latest migration, which has ended unless `source` names it.
    *
    * @generated from field: keelson.MoveInResponse.Last last = 7;
    */
   last?: MoveInResponse_Last | undefined;
 
   /**
-   * The JSON of state/standby/record.ts. Empty if the cluster has never been a standby. From release 0.7.0.
+   * The JSON of state/standby/record.ts. Empty if the cluster has never been a standby.
    *
    * @generated from field: string standby = 8;
    */
   standby: string;
 
   /**
-   * The revocations of certificates, for a standby of this cluster. Only in the response to a query, from release 0.8.0.
+   * The revocations of certificates, for a standby of this cluster. Only in the response to a query.
    *
    * @generated from field: repeated keelson.MoveBatch.Generation generations = 9;
    */
@@ -284,7 +284,7 @@ export type MoveInResponse_Settings = Message<"keelson.MoveInResponse.Settings">
   hasSetupFile: boolean;
 
   /**
-   * The enforced ones. From release 0.6.0.
+   * The enforced ones.
    *
    * @generated from field: repeated keelson.MoveInResponse.PrefixQuota prefix_quotas = 9;
    */

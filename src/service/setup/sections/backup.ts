@@ -1,6 +1,5 @@
 /** The section `backup`: the backup schedule, with the values of the `--backup-*` flags. */
 import { type Static, Type } from "@sinclair/typebox";
-import { hasMissed, inheriting } from "../../../backup/last-recipients";
 import type { BackupSchedule } from "../../../destination/options";
 import {
   BadSchedule,
@@ -13,19 +12,14 @@ import {
 import {
   backupProgressKind,
   backupScheduleKind,
-  checksumsOf,
   hasEncryptionChoice,
-  recipientsChecksum,
-  replacedOf,
   scheduleName,
   storedRecipients,
-  type StoredSchedule,
   storedSchedule,
 } from "../../../state/backup-records";
 import { choiceProblem, lacksChoice } from "../../backups/encryption-choice";
 import { scheduleWrites } from "../../backups/schedule-writes";
 import { BadSetup } from "../field";
-import { chooseRecipients } from "../rules/recipients";
 import { closedObject, type Detail, type Plan, section } from "../section";
 
 const BackupShape = closedObject("SetupBackup", {
@@ -52,14 +46,13 @@ type Wanted = Static<typeof BackupShape>;
 const fieldNames = ["schedule", "to", "keep", "logInterval", "maxAge", "recipients"] as const;
 /** Only bounds the reading. `checkSchedule` has the real limit. */
 const listReadMax = 100;
-const fileRecipientsMax = 32;
 
 /** Undefined if backups are off. @throws {BadSchedule} */
 export function scheduleOf({ schedule, to = [], ...others }: Wanted): BackupSchedule | undefined {
   return schedule === "off" ? undefined : checkSchedule({ when: schedule, to, ...others });
 }
 
-function wantedOf(schedule: GivenSchedule | undefined): Wanted {
+export function backupSectionOf(schedule: GivenSchedule | undefined): Wanted {
   if (schedule === undefined) return { schedule: "off" };
   const { when, to, keep, logInterval, maxAge } = schedule;
   return { schedule: when, to: [...to], keep, ...(logInterval && { logInterval }), maxAge };
@@ -67,7 +60,7 @@ function wantedOf(schedule: GivenSchedule | undefined): Wanted {
 
 /** The section with this log interval, unless it has one or turns backups off. */
 export function withLogInterval({ recipients, ...wanted }: Wanted, logInterval: string): Wanted {
-  return { ...wantedOf(scheduleOf({ logInterval, ...wanted })), ...(recipients && { recipients }) };
+  return { ...backupSectionOf(scheduleOf({ logInterval, ...wanted })), ...(recipients && { recipients }) };
 }
 
 export const backup = section({
@@ -85,7 +78,7 @@ export const backup = section({
     );
     try {
       const input = { when: schedule, to, keep, logInterval, maxAge };
-      const wanted = wantedOf(schedule === "off" ? undefined : checkGivenSchedule(input));
+      const wanted = backupSectionOf(schedule === "off" ? undefined : checkGivenSchedule(input));
       return { ...wanted, ...(recipients && { recipients: checkRecipients(recipients) }) };
     } catch (error) {
       if (!(error instanceof BadSchedule)) throw error;
@@ -93,25 +86,20 @@ export const backup = section({
       return given[name]?.refuse(error.problem) ?? field.refuse(`missing field "${name}"; ${error.problem}`);
     }
   },
-  plan: planGivenBackup,
+  plan: planBackup,
 });
 
-function planGivenBackup(given: Wanted, plan: Plan): void {
+function planBackup(given: Wanted, plan: Plan): void {
   const records = plan.member.state.namedRecords;
   const isNew = given.schedule !== "off" && given.recipients === undefined;
   if (isNew && plan.needsEncryptionChoice && lacksChoice(records))
     throw new BadSetup(choiceProblem("backup.recipients", "to []"));
   // An empty list is recorded as a choice even if it changes nothing.
   const isFirstChoice = given.recipients?.length === 0 && !hasEncryptionChoice(storedSchedule(records));
-  planBackup(given, plan, isFirstChoice ? {} : undefined);
-}
-
-function planBackup(given: Wanted, plan: Plan, noted?: Partial<StoredSchedule>): void {
-  const records = plan.member.state.namedRecords;
   const wanted = withLogInterval(given, storedSchedule(records)?.schedule?.logInterval ?? logIntervalDefault);
   const { recipients } = wanted;
   const present: Wanted = {
-    ...wantedOf(storedSchedule(records)?.schedule),
+    ...backupSectionOf(storedSchedule(records)?.schedule),
     ...(recipients && { recipients: [...storedRecipients(records)] }),
   };
   const details = fieldNames.flatMap((field): Detail[] => {
@@ -122,64 +110,12 @@ function planBackup(given: Wanted, plan: Plan, noted?: Partial<StoredSchedule>):
       ? []
       : [{ field, ...(before !== undefined && { before }), ...(after !== undefined && { after }) }];
   });
-  if (!plan.put({ kind: "backup" }, true, details) && noted === undefined) return;
+  if (!plan.put({ kind: "backup" }, true, details) && !isFirstChoice) return;
   const { stored, restarts } = scheduleWrites(
     records,
-    { schedule: scheduleOf(wanted), ...(recipients && { recipients }), ...noted },
+    { schedule: scheduleOf(wanted), ...(recipients && { recipients }) },
     plan.member.logTimeMs(),
   );
   for (const { name, value } of restarts) plan.record(backupProgressKind, name, value);
   plan.record(backupScheduleKind, scheduleName, stored);
-}
-
-/** Plans the section for `--apply-file`. Returns true if the cluster keeps recipients that differ from the file's. */
-export function planFileBackup({ recipients, ...rest }: Wanted, plan: Plan): boolean {
-  if (recipients === undefined) {
-    planGivenBackup(rest, plan);
-    return false;
-  }
-  const stored = historyFor(recipients, plan);
-  const { recipients: current = [], fileRecipients: lists = [] } = stored;
-  const inherited = plan.member.state.lineage?.lastRecipients?.replacedRecipients;
-  const replacedRecipients = replacedOf(stored, stored.replacedRecipients, inherited);
-  const [previousChecksum] = lists;
-  const action = chooseRecipients({
-    inFile: recipients,
-    inCluster: current,
-    previousChecksum,
-    removedChecksums: replacedRecipients,
-  });
-  const wanted = action === "take-from-file" ? { ...rest, recipients } : rest;
-
-  // The file's list is recorded even if it does not take effect, so that the next file can be compared with it.
-  const checksum = recipientsChecksum(...recipients);
-  const isSameList = checksum === previousChecksum;
-  const fileRecipients = isSameList ? lists : [checksum, ...lists].slice(0, fileRecipientsMax);
-  const isRecorded =
-    isSameList && storedSchedule(plan.member.state.namedRecords)?.fileRecipients !== undefined;
-  planBackup(wanted, plan, isRecorded ? undefined : { fileRecipients, replacedRecipients });
-  return action === "keep-current";
-}
-
-/** The schedule's record, including what a recovered or upgraded cluster has not stored yet. */
-function historyFor(listed: readonly string[], { member: { state } }: Plan): StoredSchedule {
-  const [own, last] = [storedSchedule(state.namedRecords) ?? { setAtMs: 0 }, state.lineage?.lastRecipients];
-  const stored = last && hasMissed(own, last) ? inheriting(own, last, own.setAtMs) : own;
-  // Release 0.5.0 did not record replaced recipients, so assume that the file lists them. The first change is ignored,
-  // because it only enabled encryption.
-  const untracked = (stored.recipientChanges ?? 0) - (own.trackedChanges ?? 0);
-  return untracked > 1 ? withEarlierFile(stored, listed) : stored;
-}
-
-function withEarlierFile(stored: StoredSchedule, listed: readonly string[]): StoredSchedule {
-  if (stored.fileRecipients !== undefined) return stored;
-  const replacedRecipients = replacedOf(stored, checksumsOf(listed), stored.replacedRecipients);
-  return { ...stored, fileRecipients: [recipientsChecksum(...listed)], replacedRecipients };
-}
-
-/** Records the recipients of a file that release 0.5.0 or earlier has applied. */
-export function noteFileRecipients(recipients: readonly string[], plan: Plan): void {
-  const stored = storedSchedule(plan.member.state.namedRecords);
-  if (stored !== undefined && stored.fileRecipients === undefined)
-    plan.record(backupScheduleKind, scheduleName, withEarlierFile(stored, recipients));
 }

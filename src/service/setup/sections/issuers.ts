@@ -5,7 +5,6 @@ import { create } from "@bufbuild/protobuf";
 import { type Static, Type } from "@sinclair/typebox";
 import { attempt } from "../../../base/attempt";
 import { messageOf } from "../../../base/errors";
-import { issuerScopesLevel, singleSignOnLevel } from "../../../base/feature-level";
 import { remotePathOrHidden } from "../../../base/files/secret-path";
 import { isLoopbackHost } from "../../../base/net/loopback";
 import { type Issuer, IssuerSchema, IssuersSchema } from "../../../proto/gen/keelson/command_pb";
@@ -61,14 +60,13 @@ export const issuers = section({
     const changesBefore = plan.changes.length;
     const list = wanted.map((one) => {
       const before = stored.find(({ name }) => name === one.name);
-      const issuer = issuerOf(one, before, plan);
-      plan.put({ kind: "issuer", name: one.name }, before !== undefined, detailsOf(before, issuer));
+      const issuer = plannedIssuer(one, before, plan);
+      plan.put({ kind: "issuer", name: one.name }, before !== undefined, issuerDetails(before, issuer));
       return issuer;
     });
     for (const issuer of stored) {
       const { name } = issuer;
-      const isRenamed = plan.renamesIssuers && wanted.some((one) => acceptSameTokens(one, issuer));
-      if (!wanted.some((one) => one.name === name) && !plan.prune({ kind: "issuer", name }, isRenamed))
+      if (!wanted.some((one) => one.name === name) && !plan.prune({ kind: "issuer", name }))
         list.push(issuer);
     }
     checkTogether(list);
@@ -191,40 +189,37 @@ function readKey(field: Field): object {
   return key;
 }
 
-function issuerOf(
-  { rules, scopes, ...settings }: Wanted,
-  before: Issuer | undefined,
-  { member, command, absentUsers }: Plan,
-): Issuer {
-  const kept = new Map(before?.rules.map((rule) => [ruleText(rule), rule]));
-  const added = new Set(command.users.map(({ name }) => Buffer.from(name).toString()));
-  const remains = (user: string): boolean =>
-    member.state.auth.user(user) !== undefined && !command.deletedUsers.includes(user);
-  const willExist = (user: string): boolean => added.has(user) || remains(user);
+export function issuerOf({ rules, scopes, ...settings }: Wanted): Issuer {
   return create(IssuerSchema, {
     ...settings,
     scopes: scopes === undefined ? [] : [...new Set(["openid", ...scopes])],
     rules: rules.map(({ user, ...match }) => {
-      if (!willExist(user) && !absentUsers.has(user))
-        throw new BadSetup(
-          `issuer "${settings.name}": user ${JSON.stringify(user)} does not exist; add it to "users"`,
-        );
       const [claim, value] = Object.entries(match)[0]!;
-      const rule = { claim, value, user, addedAfter: member.state.auth.revision };
-      return kept.get(ruleText(rule)) ?? rule;
+      return { claim, value, user };
     }),
   });
 }
 
-/** The feature level that these issuers require. Members of 0.4.0 would store the scopes, but request others. */
-export function issuersLevel(list: readonly (Wanted | Issuer)[]): number {
-  const hasScopes = list.some((one) =>
-    "$typeName" in one ? one.scopes.length > 0 : one.scopes !== undefined,
-  );
-  return hasScopes ? issuerScopesLevel : singleSignOnLevel;
+/** Console sessions are bound to a rule's `addedAfter`, so existing rules keep theirs. */
+function plannedIssuer(wanted: Wanted, before: Issuer | undefined, plan: Plan): Issuer {
+  const { member, command, absentUsers } = plan;
+  const kept = new Map(before?.rules.map((rule) => [ruleText(rule), rule]));
+  const added = new Set(command.users.map(({ name }) => Buffer.from(name).toString()));
+  const remains = (user: string): boolean =>
+    member.state.auth.user(user) !== undefined && !command.deletedUsers.includes(user);
+  const issuer = issuerOf(wanted);
+  const rules = issuer.rules.map((rule) => {
+    const { user } = rule;
+    if (!added.has(user) && !remains(user) && !absentUsers.has(user))
+      throw new BadSetup(
+        `issuer "${issuer.name}": user ${JSON.stringify(user)} does not exist; add it to "users"`,
+      );
+    return kept.get(ruleText(rule)) ?? { ...rule, addedAfter: member.state.auth.revision };
+  });
+  return { ...issuer, rules };
 }
 
-export function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
+function acceptSameTokens(one: Wanted | Issuer, other: Wanted | Issuer): boolean {
   return one.url === other.url && one.audience === other.audience;
 }
 
@@ -254,7 +249,7 @@ function checkTogether(list: readonly Issuer[]): void {
   }
 }
 
-function detailsOf(before: Issuer | undefined, after: Issuer): Detail[] {
+export function issuerDetails(before: Issuer | undefined, after: Issuer): Detail[] {
   const details = (["url", "audience", ...optionalNames, "keys"] as const).flatMap((field): Detail[] => {
     const [had, has] = [before, after].map((issuer) => {
       const value = issuer?.[field];

@@ -19,24 +19,29 @@ type Quota = Static<typeof QuotaShape>;
 
 const fieldNames = ["prefix", "user", ...quotaFields] as const;
 
-function targetOf({ prefix = "", user }: Quota): QuotaTarget {
+export function targetOf({ prefix = "", user }: Quota): QuotaTarget {
   return user === undefined
     ? { kind: "prefix", name: toBinaryString(Buffer.from(prefix)) }
     : { kind: "user", name: user };
 }
 
-function objectOf({ kind, name }: QuotaTarget): Required<SetupObject> {
+export function objectOfQuota({ kind, name }: QuotaTarget): Required<SetupObject> {
   return kind === "user"
     ? { kind: "userQuota", name }
     : { kind: "prefixQuota", name: Buffer.from(fromBinaryString(name)).toString() };
 }
 
+export function limitsOf(quota: Quota): QuotaLimits {
+  const { prefix: _prefix, user: _user, ...input } = quota;
+  return readLimits(targetOf(quota), input);
+}
+
 export function listedQuotas(wanted: readonly Quota[]): Required<SetupObject>[] {
-  return wanted.map((quota) => objectOf(targetOf(quota)));
+  return wanted.map((quota) => objectOfQuota(targetOf(quota)));
 }
 
 export function storedQuotas(state: Pick<StateMachine, "quotas">): Required<SetupObject>[] {
-  return Array.from(state.quotas.all(), ({ target }) => objectOf(target));
+  return Array.from(state.quotas.all(), ({ target }) => objectOfQuota(target));
 }
 
 function readQuota(item: Field): Quota {
@@ -73,13 +78,12 @@ export const quotas = section({
     // Delete first, so that the new quotas do not exceed the maximum number of quotas.
     for (const { target } of present.all()) {
       const name = recordNameOf(target);
-      if (!listed.has(name) && plan.prune(objectOf(target))) plan.record(quotaKind, name, undefined);
+      if (!listed.has(name) && plan.prune(objectOfQuota(target))) plan.record(quotaKind, name, undefined);
     }
     for (const quota of wanted) {
-      const { prefix: _prefix, user: _user, ...input } = quota;
       const target = targetOf(quota);
-      const [before, limits] = [present.get(target)?.limits, readLimits(target, input)];
-      if (plan.put(objectOf(target), before !== undefined, differences(before ?? {}, limits)))
+      const [before, limits] = [present.get(target)?.limits, limitsOf(quota)];
+      if (plan.put(objectOfQuota(target), before !== undefined, differences(before ?? {}, limits)))
         plan.record(quotaKind, recordNameOf(target), limits);
     }
   },

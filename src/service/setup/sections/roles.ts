@@ -1,5 +1,4 @@
 /** The section `roles`: each role with all its permissions. */
-import { isUtf8 } from "node:buffer";
 import { create } from "@bufbuild/protobuf";
 import { type Static, Type } from "@sinclair/typebox";
 import { compareBytes, emptyBytes, prefixRangeEnd, utf8Text } from "../../../base/bytes";
@@ -121,18 +120,6 @@ function rangeEndOf({ prefix, key, to }: Wanted, first: Uint8Array): Uint8Array 
 }
 
 const accessOf = ({ permType }: Permission) => accesses.find((access) => types[access] === permType);
-
-/** The inverse of {@link permissionOf}. Empty if a file cannot declare the permission, because its keys are binary. */
-export function declarationOf(permission: Permission): Wanted[] {
-  const { key, rangeEnd } = permission;
-  const [from, to] = [key, rangeEnd].map((bytes) =>
-    isUtf8(bytes) ? Buffer.from(bytes).toString() : undefined,
-  );
-  const access = accessOf(permission);
-  if (from === undefined || access === undefined) return [];
-  if (to !== undefined) return [to === "" ? { key: from, access } : { from, to, access }];
-  return compareBytes(rangeEnd, prefixRangeEnd(key)) === 0 ? [{ prefix: from, access }] : [];
-}
 
 export function permissionText(permission: Permission): string {
   return `${accessOf(permission)} ${rangeText(permission)}`;
