@@ -11,10 +11,6 @@ function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-// A link into an earlier manual can name a section that has moved (moved-sections.ts).
-const movedSection = all(".moved").find(({ id }) => `#${id}` === location.hash);
-if (movedSection) location.replace(find("a", movedSection).href);
-
 /* Time zone. The server converts the times in pages (time-zone.ts), and these are the same formats. */
 
 const clockFormat = new Intl.DateTimeFormat("en-US", {
@@ -68,7 +64,13 @@ const live = {
   updatedAtWallMs: Date.now(),
   /** False until the first message of a stream is shown. That one has all cells, whether they changed or not. */
   highlightsChanges: false,
+  /** The status and message with which the server has refused the last update. */
+  refusal: undefined,
+  wasUpdated: false,
 };
+
+/** Further requests would be denied too, and would only fill the audit log. */
+const isDenied = () => [401, 403].includes(live.refusal?.status);
 
 function setConnection(state, text) {
   find("#connection").dataset.state = state;
@@ -78,6 +80,8 @@ function setConnection(state, text) {
 function updateReceived() {
   live.updatedAt = performance.now();
   live.updatedAtWallMs = Date.now();
+  live.refusal = undefined;
+  live.wasUpdated = true;
   if (root.classList.contains("is-stale")) {
     root.classList.remove("is-stale");
     find("#stale").hidden = true;
@@ -90,13 +94,43 @@ function updateReceived() {
 
 /** Goes by the time of the last update, so it covers every kind of failure. */
 function markIfStale() {
-  if (document.hidden || performance.now() - live.updatedAt < staleMs) return;
-  setConnection("stale", "Disconnected");
+  if (!isDenied() && (document.hidden || performance.now() - live.updatedAt < staleMs)) return;
+  const isSignedOut = live.refusal?.status === 401;
+  setConnection("stale", isSignedOut ? "Signed out" : live.refusal ? "Not updated" : "Disconnected");
+  const outage = "The server is not responding. Updates resume automatically when it is reachable.";
+  setText(find("#stale-reason"), isSignedOut ? "Your session has ended." : (live.refusal?.message ?? outage));
+  find("#stale-reload").hidden = isSignedOut;
+  find("#stale-sign-in").hidden = !isSignedOut;
   if (!find("#stale").hidden) return;
   root.classList.add("is-stale");
   find("#stale-since").textContent = clock(live.updatedAtWallMs);
   find("#stale").hidden = false;
 }
+
+// Distinguishes an ended session or a server error from an outage. A response with status 401 is not swapped in.
+document.addEventListener("htmx:after:request", (event) => {
+  const { sourceElement, response, text } = event.detail.ctx;
+  const isUpdate = sourceElement === live.stream || sourceElement === live.poll;
+  if (!live.stream || (response.status !== 401 && (!isUpdate || response.status < 400))) return;
+  const title = find("#problem .notice-title", new DOMParser().parseFromString(text, "text/html"));
+  // Without the console's message, the error comes from a proxy.
+  live.refusal = title ? { status: response.status, message: title.textContent } : undefined;
+  // What the page shows is gone, such as a job after a restart. The page itself says how to continue.
+  if (live.refusal?.status === 404 && live.wasUpdated) reloadUnlessEdited();
+  if (!isDenied()) return;
+  if (!sourceElement.matches("form")) event.preventDefault();
+  markIfStale();
+});
+document.addEventListener("htmx:config:request", (event) => {
+  if (isDenied() && !event.detail.ctx.sourceElement.matches("form")) event.preventDefault();
+});
+onRequestOf("#updates-stream, #updates-poll", "htmx:error", () => isDenied() || (live.refusal = undefined));
+
+find("#stale-sign-in")?.addEventListener("click", ({ currentTarget: link }) => {
+  // Scripts change the URL of some pages, such as that of a paused watch.
+  link.search = `${new URLSearchParams({ to: location.pathname + location.search })}&ended`;
+  if (hasInput) link.target = "_blank";
+});
 
 /** Takes one of the slots that all tabs share. Returns a function that releases it, or undefined if none is free. */
 async function takeSlot() {
@@ -150,7 +184,8 @@ onRequestOf("#updates-poll", "htmx:after:request", ({ ctx }) => {
 document.addEventListener("htmx:sse:after:message", ({ detail }) => {
   updateReceived();
   const { event, data } = detail.message;
-  if (event === "boot" && isRestart(root.dataset.boot, data)) restarted();
+  // The new process may have another version.
+  if (event === "boot" && isRestart(root.dataset.boot, data)) reloadUnlessEdited();
   if (!event) setTimeout(() => (live.highlightsChanges = true), 50);
 });
 
@@ -184,12 +219,13 @@ function isRestart(before, now) {
   return now !== before && now.split("-")[0] === before.split("-")[0];
 }
 
-/** The new process may have another version, so reload, unless that would discard what the user has typed. */
-function restarted() {
-  const isEdited = all("main input, main textarea, main select").some(
-    (field) => field.value !== field.defaultValue && field.type !== "hidden" && field.tagName !== "SELECT",
-  );
-  if (!isEdited && !find("dialog[open]")) location.reload();
+/** Whether the page has the only copy of some input. A restart loses the server's steps and refused forms. */
+let hasInput =
+  new URLSearchParams(location.search).has("step") || find(".refusal, [aria-invalid=true]") !== null;
+find("main").addEventListener("input", () => (hasInput = true));
+
+function reloadUnlessEdited() {
+  if (!hasInput && !find("dialog[open]")) location.reload();
 }
 
 const rareMs = 5_000;
@@ -216,6 +252,8 @@ if (live.stream) {
     // Dim the old values until an update arrives. The warning appears only if none arrives in time.
     if (performance.now() - live.updatedAt >= staleMs) root.classList.add("is-stale");
     live.updatedAt = performance.now();
+    // The user may have signed in again in another tab.
+    live.refusal = undefined;
     return startUpdates();
   });
   addEventListener("pagehide", stopUpdates);
@@ -277,12 +315,25 @@ find("a[data-back]")?.addEventListener("click", (event) => {
   history.back();
 });
 
+// Browsers cannot go back to the response to a POST, so replace this history entry with the form's page.
+if (root.dataset.postedFrom) history.replaceState(null, "", root.dataset.postedFrom);
+
+// Ignore a double click. It would cancel the first request, and a member that removes itself cannot answer the second.
+const doubleClickMs = 1_000;
+const submittedAt = new WeakMap();
+document.addEventListener("submit", (event) => {
+  if (event.target.method !== "post") return;
+  const source = event.submitter ?? event.target;
+  if (event.timeStamp - (submittedAt.get(source) ?? -Infinity) < doubleClickMs) event.preventDefault();
+  else submittedAt.set(source, event.timeStamp);
+});
+
 /* Forms that htmx submits (`<Form inPlace>`) */
 
 onRequestOf("form", "htmx:before:request", ({ ctx }) => ctx.target.replaceChildren());
 onRequestOf("form", "htmx:finally:request", ({ ctx }) => {
   if (ctx.hx?.redirect) return;
-  if (ctx.hx?.retarget) return find("[aria-invalid=true]", ctx.sourceElement)?.focus();
+  if (ctx.hx?.retarget) return find("main [aria-invalid=true], #problem")?.focus();
   const outcome = find(".form-outcome", ctx.sourceElement);
   // The connection failed, or the response came from a proxy. The request may have been applied.
   if (outcome.hasChildNodes()) return;

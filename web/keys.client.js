@@ -113,7 +113,13 @@ onRequestOf("#shown-revision", "htmx:finally:request", () => {
 /* The live watch */
 
 const eventsMax = 500;
-const watch = { isPaused: false, hasFailed: false, requestedAt: 0 };
+const watch = {
+  isPaused: new URLSearchParams(location.search).has("paused"),
+  /** The table has all events up to this revision. */
+  shownRevision: find("#watch-poll")?.dataset.revision,
+  hasFailed: false,
+  requestedAt: 0,
+};
 
 // A watch without events polls too, or a compaction would overtake its revision.
 pollOnlyIf("#watch-poll", ({ dataset }) => {
@@ -138,19 +144,30 @@ function showHeldEvents() {
     limitRows(body);
   }
   const count = held.children.length;
+  if (count === 0 && !watch.isPaused)
+    watch.shownRevision = find("#watch-poll")?.dataset.revision ?? watch.shownRevision;
   const state = watch.isPaused ? "Paused" : watch.hasFailed ? "Update failed, retrying" : "Watching";
   const waiting = count === 0 ? "" : `, ${count}${count === eventsMax ? "+" : ""} new`;
   const limit = body.rows.length === eventsMax ? `. Showing the latest ${eventsMax} events` : "";
   setText(find("#watching"), state + waiting + limit);
 }
 
+function showPause() {
+  const button = find("#pause");
+  button.lastChild.textContent = watch.isPaused ? "Resume" : "Pause";
+  const icon = find("use", button);
+  icon.setAttribute("href", icon.getAttribute("href").replace(/#.*/, watch.isPaused ? "#play" : "#pause"));
+}
+
 if (find("#watch-poll")) {
-  find("#pause").addEventListener("click", ({ currentTarget: button }) => {
+  find("#pause").addEventListener("click", () => {
     watch.isPaused = !watch.isPaused;
-    button.lastChild.textContent = watch.isPaused ? "Resume" : "Pause";
-    const icon = find("use", button);
-    icon.setAttribute("href", icon.getAttribute("href").replace(/#.*/, watch.isPaused ? "#play" : "#pause"));
+    showPause();
+    // Edited as text, because URLSearchParams would encode the other parameters differently.
+    const search = location.search.replace(/&(?:paused|scan)=\d+/g, "");
+    history.replaceState(null, "", search + (watch.isPaused ? `&paused=${watch.shownRevision}` : ""));
   });
+  showPause();
   showHeldEvents();
   setInterval(showHeldEvents, 200);
 }

@@ -8,6 +8,7 @@ upload?.addEventListener("submit", (event) => {
   fields.set("file", file.name);
   const state = find("#upload-state");
   const button = find("button", upload);
+  state.classList.remove("problem");
   const startedAt = performance.now();
   // htmx uses fetch, which does not report the progress of an upload.
   const request = new XMLHttpRequest();
@@ -20,7 +21,10 @@ upload?.addEventListener("submit", (event) => {
   request.addEventListener("loadend", () => {
     button.disabled = false;
     if (request.status === 200) return location.assign(request.responseURL);
-    const lines = request.response ? all("main p", request.response).map((line) => line.textContent) : [];
+    // The page stays, because a new one would not have the chosen file.
+    const reasons = request.response ? all("#problem p, .problem", request.response) : [];
+    const lines = reasons.map((line) => line.textContent);
+    state.classList.add("problem");
     state.textContent = `The upload failed. ${lines.join(" ") || "The connection was lost."}`;
   });
   request.open("POST", upload.action);

@@ -13,11 +13,15 @@ export interface AuditEvent {
   readonly error?: unknown;
   /** Defaults to "refusal" if the error satisfies {@link isDenial}, otherwise to "change". */
   readonly kind?: "change" | "login" | "refusal";
+  /** The ID of the job that this entry belongs to. */
+  readonly job?: string;
+  /** For a job, replaces the result that follows from `error`. */
+  readonly result?: "started" | "failed" | "canceled";
 }
 
 export interface Audit {
   /** Never throws. */
-  record(call: Pick<Call, "caller" | "remote">, event: AuditEvent): void;
+  record(call: Pick<Call, "caller" | "remote" | "trace">, event: AuditEvent): void;
 }
 
 export const noAudit: Audit = { record() {} };

@@ -21,6 +21,7 @@ function emptyStore(mayRead = (_key: Uint8Array) => true): ServiceAccess {
     rights: { of: () => ({ root: false, read: mayRead, write: () => true }) },
     browser: { fitsOneStep: () => true },
     quotas: { forecast: async () => undefined },
+    rollbacks: { list: () => [] },
   };
   return { services, call: new PlainCall({ kind: "user", user: "alice" }) } as unknown as ServiceAccess;
 }

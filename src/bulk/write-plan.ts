@@ -1,9 +1,11 @@
 /** Plans the writes of an import, copy, rename or undo by comparing them with the store. */
 import { pacer } from "../api/pacer";
+import { toBinaryString } from "../base/bytes";
 import type { QuotaError } from "../base/errors";
 import { bytesOf, plural, written } from "../base/text/format";
 import type { KeyValue } from "../proto/gen/etcd/kv_pb";
 import { singleWrites, sizeOf, type Write, type WriteList } from "../service/kv/batches";
+import { canceledRollbacksWarnings } from "../service/safeguards/rollbacks";
 import type { Skip, Step } from "../service/write-back/step";
 import { Problem } from "../api/http/problem";
 import { plainLine } from "../values/visible";
@@ -16,12 +18,14 @@ export const planBytesMax = 64 * 1024 * 1024;
 /** How much of each end of a long value is kept for the preview. */
 const listedEndBytes = 256;
 
-interface PlannedKey {
+interface PlannedKey<Kind = "new" | "changed" | "deleted"> {
   readonly key: Uint8Array;
-  readonly kind: "new" | "changed" | "deleted";
+  readonly kind: Kind;
   readonly bytes: number;
   /** The requested value, even if the key is skipped. Of a long value, only both ends are kept. Undefined for a deletion. */
   readonly value: Uint8Array | undefined;
+  /** In a rename, the key that is moved here. */
+  readonly source?: Uint8Array;
 }
 
 /** The result of comparing the requested writes with the store. */
@@ -43,6 +47,10 @@ export interface WritePlan extends PlannedWrites {
   /** The total size of the keys and values to be written. */
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
+  /** The first keys of a rename whose destination already has their value. Only their source is deleted. */
+  readonly firstMerged: readonly PlannedKey<"merged">[];
+  /** Keys with a pending rollback that these writes would cancel. They are binary strings. */
+  readonly rollbacks: readonly string[];
   readonly writes: WriteList & { readonly bytes: number };
   /** The first key to be written for which the user lacks write permission. */
   readonly forbidden: Uint8Array | undefined;
@@ -86,12 +94,15 @@ export async function planWrites(
   const collectGarbage = garbageCollector("young");
   const read = keyReader(access);
   const first: PlannedKey[] = [];
+  const firstMerged: PlannedKey<"merged">[] = [];
+  const pending = new Set(access.services.rollbacks.list(access.call).map(({ key }) => key));
+  const rollbacks: string[] = [];
   const [writes, objects] = [new PackedWrites(), new FoundObjects()];
   const skips = { kept: 0, modified: 0, expired: 0, lock: 0 };
 
   /** Counts a key, and lists it if it is among the first that differ. Returns whether it needs a write. */
   async function tally(wanted: Wanted, current: KeyValue | undefined): Promise<boolean> {
-    const { key, value, source, skip } = wanted;
+    const { key, source, skip } = wanted;
     if (skip !== undefined) {
       skips[skip]++;
       return false;
@@ -100,16 +111,12 @@ export async function planWrites(
     if (kind === undefined) {
       counts.same++;
       // The target already has this value, but a rename must still delete the source key.
+      if (source !== undefined && firstMerged.length < shownMax)
+        firstMerged.push(listed(wanted, "merged", current));
       return source !== undefined;
     }
     const isSkipped = kind === "changed" && !overwrite;
-    if (first.length < shownMax)
-      first.push({
-        key: new Uint8Array(key),
-        kind,
-        bytes: (value ?? current!.value).length,
-        value: value && endsOf(value),
-      });
+    if (first.length < shownMax) first.push(listed(wanted, kind, current));
     counts[kind === "new" ? "created" : kind]++;
     if (unchangedSince !== undefined && (await isConflict(read, key, current, isSkipped, unchangedSince))) {
       counts.conflicts++;
@@ -136,6 +143,7 @@ export async function planWrites(
     const write = { base: kv?.modRevision ?? 0n, ...wanted };
     if (!isUndo) requireFitsRequest(access, write);
     if (!may.root) forbidden ??= singleWrites([write]).find((one) => !may.write(one.key))?.key;
+    rollbacks.push(...keysAmong(pending, write));
     writes.push(write);
   }
   const overQuota = forbidden ? undefined : await access.services.quotas.forecast(writes, access.call);
@@ -146,10 +154,33 @@ export async function planWrites(
     objects: await objects.planned(access, writes),
     bytes,
     first,
+    firstMerged,
+    rollbacks,
     writes,
     forbidden: forbidden && new Uint8Array(forbidden),
     overQuota,
   };
+}
+
+function listed<Kind>(
+  { key, value, source }: Wanted,
+  kind: Kind,
+  current: KeyValue | undefined,
+): PlannedKey<Kind> {
+  return {
+    key: new Uint8Array(key),
+    kind,
+    bytes: (value ?? current!.value).length,
+    value: value && endsOf(value),
+    ...(source && { source: new Uint8Array(source.key) }),
+  };
+}
+
+function keysAmong(keys: ReadonlySet<string>, write: Write): string[] {
+  if (keys.size === 0) return [];
+  return singleWrites([write])
+    .map(({ key }) => toBinaryString(key))
+    .filter((key) => keys.has(key));
 }
 
 function endsOf(value: Uint8Array): Uint8Array {
@@ -194,9 +225,13 @@ function dropsLease(current: KeyValue | undefined, { value, lease = 0n }: Wanted
 }
 
 /** What a preview says about effects that its list of keys does not show. */
-export function planWarnings({ detached, objects }: WritePlan): string[] {
+export function planWarnings({ detached, rollbacks, objects }: WritePlan): string[] {
   const detachedText = `Overwriting removes the lease of ${plural(detached, "key")}, which will then not expire.`;
-  return [...(detached === 0 ? [] : [detachedText]), ...(objects?.forecast.notes ?? [])];
+  return [
+    ...(detached === 0 ? [] : [detachedText]),
+    ...canceledRollbacksWarnings(rollbacks),
+    ...(objects?.forecast.notes ?? []),
+  ];
 }
 
 /**

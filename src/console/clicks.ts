@@ -5,6 +5,7 @@ import { formatTime } from "../base/text/time";
 import { plural } from "../base/text/format";
 import { remember } from "../service/auth/remember";
 import { json, peerMethod, type Relay } from "../service/relay";
+import { leaseRenamer } from "./lease-steps";
 
 const sessionsMax = 64;
 const stepsMax = 500;
@@ -74,16 +75,19 @@ export class Clicks {
           `The history is too long: the first ${plural(this.dropped, "step was", "steps were")} discarded.`,
         ),
       );
+    const withNewLeases = leaseRenamer();
     for (const { atMs, text, command } of this.steps) {
       const title = comment(`${formatTime(atMs)} ${text}`);
       const obstacle = obstacleTo(command);
-      parts.push([title, obstacle && stop(obstacle), command].filter(Boolean).join("\n"));
+      parts.push(
+        [title, obstacle && stop(obstacle), command && withNewLeases(command)].filter(Boolean).join("\n"),
+      );
     }
     return `${parts.join("\n\n")}\n`;
   }
 }
 
-/** Why a step cannot be replayed. It is judged by its text, because a member of an older release may have recorded it. */
+/** Why a step cannot be replayed. It is judged by its text, because members record and exchange only that. */
 function obstacleTo(command = ""): string | undefined {
   if (/^(?:#.*)?$/.test(command)) return "This step has no CLI equivalent. Perform it in the console.";
   const unquoted = command.replace(/\\.|\$'(?:\\.|[^'\\])*'|'[^']*'/g, "");

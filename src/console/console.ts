@@ -16,22 +16,25 @@ import { NodeRequest, send } from "../transport/http/node-request";
 import { holdUntilSent, reserveMemory } from "../transport/http/request-memory";
 import { Problem, problemOf } from "../api/http/problem";
 import { rawTarget } from "../api/http/raw-target";
-import { ActionRunner } from "./action-runner";
 import { assetAnswer, assetsPath } from "./assets";
 import { auditedRoute } from "./audit-titles";
 import { sessionApiAnswer, sessionApiPath } from "./explorer/session-api";
+import { ActionRunner } from "./forms/action-runner";
+import { Posts } from "./forms/posts";
 import { type Arrival, Forwarder } from "./forwarder";
 import { livePath } from "./live";
 import { LivePages } from "./live-pages";
+import { loginHref, loginPath } from "./login";
 import { pageMemoryBytes } from "./memory";
 import type { Section } from "./page";
 import { Permissions } from "./permissions";
 import { ProviderSignIn } from "./provider-sign-in";
 import { Query } from "./query";
+import { FieldProblem } from "./refusal";
 import { Renderer } from "./renderer";
-import { findPage } from "./routes";
+import { findPage, pageBefore } from "./routes";
 import { cookiesOf, originOf, Sessions } from "./session";
-import { SignIn } from "./sign-in";
+import { needsSignIn, SignIn } from "./sign-in";
 import { themeCookie, themeOf } from "./theme";
 import { inZone, zoneCookie, zoneOfCookie } from "./time-zone";
 import { type ConsoleOptions, consolePath, redirect, stripAgeMsMax, type Visit } from "./visit";
@@ -68,7 +71,7 @@ export class Console implements PathHandler {
   readonly #signIn: SignIn;
   readonly #providerSignIn: ProviderSignIn;
   readonly #forwarder: Forwarder;
-  readonly #actions: ActionRunner;
+  readonly #posts: Posts;
   readonly #live: LivePages;
   #requests = 0;
 
@@ -86,14 +89,8 @@ export class Console implements PathHandler {
       answer: (arrival) => this.#dispatch(this.#visitOf(arrival)),
       cells: (target, call, origin) => this.#live.cellsFor(target, call, origin),
     });
-    this.#actions = new ActionRunner(
-      options,
-      this.#sessions,
-      this.#signIn,
-      this.#permissions,
-      this.#renderer,
-      this.#forwarder,
-    );
+    const runner = new ActionRunner(options, this.#sessions, this.#signIn, this.#permissions, this.#renderer);
+    this.#posts = new Posts(this.#permissions, this.#renderer, this.#forwarder, runner, options.wallMs);
     this.#live = new LivePages(options, this.#signIn, this.#permissions, this.#renderer, this.#forwarder);
     if (!access.needsToken && !access.needsUser) options.log.info(unguardedText);
   }
@@ -193,9 +190,12 @@ export class Console implements PathHandler {
     try {
       // Before authentication: the error page of an authenticated visit shows the cluster's status.
       this.options.admission.checkData();
-      const redirection = await (this.#providerSignIn.answer(visit) ?? this.#signIn.authenticate(visit));
-      if (redirection !== undefined) return redirection;
-      if (node.method === "POST") return await this.#actions.answer(visit);
+      const { needsToken, needsUser } = this.options.access;
+      if (path === loginPath && !needsToken && !needsUser) return redirect(`${consolePath}/`);
+      const ofProvider = this.#providerSignIn.answer(visit);
+      if (ofProvider !== undefined) return await ofProvider;
+      await this.#signIn.authenticate(visit);
+      if (node.method === "POST") return await this.#posts.answer(visit);
       if (node.method !== "GET" && node.method !== "HEAD") {
         throw new Problem("method-not-allowed", `The console does not support ${node.method} requests.`, {
           headers: { allow: "GET, HEAD, POST" },
@@ -203,15 +203,30 @@ export class Console implements PathHandler {
       }
       return await (path === livePath ? this.#live.answer(visit) : this.#page(visit));
     } catch (error) {
-      const problem = this.#problemOf(error, visit);
-      if (node.method === "POST" || deniesAccess(problem))
-        this.options.services.audit.record(
-          visit.call,
-          requestEvent(node, auditedRoute(node.method, path), problem),
-        );
-      if (visit.isAuthenticated) await this.options.services.status.refresh(stripAgeMsMax);
-      return this.#renderer.error(visit, problem);
+      return this.#failure(visit, this.#problemOf(error, visit));
     }
+  }
+
+  async #failure(visit: Visit, problem: Problem): Promise<Answer> {
+    const { node, path } = visit;
+    const { audit, status } = this.options.services;
+    const isPosted = node.method === "POST";
+    const earlier = isPosted && deniesAccess(problem) ? await this.#posts.earlierAnswer(visit) : undefined;
+    if (earlier !== undefined) return earlier;
+    if (needsSignIn(visit, problem)) {
+      if (isPosted) return this.#posts.signInFirst(visit);
+      const from = pageBefore(node);
+      return redirect(
+        loginHref(node.target, from !== undefined && !from.startsWith(consolePath + loginPath)),
+      );
+    }
+    const isTypingError = problem instanceof FieldProblem && problem.refused === undefined;
+    if ((isPosted && !isTypingError) || deniesAccess(problem))
+      audit.record(visit.call, requestEvent(node, auditedRoute(node.method, path), problem));
+    const refused = isPosted ? await this.#posts.refuse(visit, problem) : undefined;
+    if (refused !== undefined) return refused;
+    if (visit.isAuthenticated) await status.refresh(stripAgeMsMax);
+    return this.#renderer.error(visit, problem);
   }
 
   async #page(visit: Visit): Promise<Answer> {
@@ -225,22 +240,26 @@ export class Console implements PathHandler {
     this.#permissions.check(visit.call, page, visit.node.target);
     this.#permissions.checkWritable(visit.call, page, visit.node.target);
     visit.node.onClose(() => visit.call.cancel());
-    const memoryBytes = pageMemoryBytes(page, new Query(visit.target.query));
+    const query = new Query(visit.target.query);
+    const keptBytes = this.#renderer.results.bytesOf(query, this.options.wallMs());
+    const memoryBytes = pageMemoryBytes(page, query, keptBytes);
     visit.call.memory = await reserveMemory(visit.node, visit.call, memoryBytes);
     const forwarded = await this.#forwarder.page(visit);
     if (forwarded !== undefined) return forwarded;
+    using _polls = status.keepFresh();
     // Refresh the status of the other members. This does not wait for members that failed to answer last time.
     await status.refresh(statusBarOnly.has(page.section) ? stripAgeMsMax : undefined);
     await pacedStart(visit.call);
     // Permissions may have changed during these waits.
     this.#permissions.check(visit.call, page, visit.node.target);
     const request = this.#renderer.request(visit, parameters);
-    const content = await page.render(request);
-    // A slow page must not leave the status bar without a recent status.
+    const result = visit.isAuthenticated ? this.#renderer.results.of(request) : {};
+    const content = result.step?.content ?? (await page.render(request));
+    // A page that has blocked the event loop has also delayed the polls, but the status bar needs a recent status.
     await status.refresh(stripAgeMsMax);
     if (page.audited === true && !("title" in content))
       audit.record(visit.call, requestEvent(visit.node, auditedRoute("GET", visit.path)));
-    return this.#renderer.page(visit, request, page, content);
+    return this.#renderer.page(visit, request, page, content, result);
   }
 
   #problemOf(error: unknown, { target, requestId }: Visit): Problem {

@@ -1,29 +1,37 @@
 /** @jsxImportSource #console */
 /** The error page. It says what failed, when, whether anything was changed, and what to do. */
-import { type Problem, type ProblemKind, problemKinds } from "../api/http/problem";
-import { NoticeBox } from "./components/boxes";
+import { type Problem, problemKinds } from "../api/http/problem";
+import { ProblemBox, reasonOf } from "./advice";
 import { LinkButton } from "./components/button";
-import { ProseParagraph } from "./components/prose";
 import { Commands, ExactTime, Fact, Facts } from "./components/values";
+import { type Section, sectionHref, sections } from "./navigation";
 import type { PageContent, PageRequest } from "./page";
-
-/** The console shows this advice for these problems, instead of the advice that the REST API gives. */
-const fixesHere: Partial<Record<ProblemKind, string>> = {
-  "no-space":
-    "See the Overview page for recovery steps. Writes resume automatically when space is available.",
-  corrupt:
-    "Either a member's data is inconsistent, or a migration has frozen the cluster. See the Overview page for the cause and the fix.",
-};
+import { findAction, findPage, pageBefore } from "./routes";
+import { consolePath } from "./visit";
 
 const tokenCommands = [
   { tool: "shell", text: "(umask 077; head -c 24 /dev/urandom | base64 > token)" },
   { tool: "keelson", text: "keelson --admin-token-file token" },
 ];
 
-export function errorPage(problem: Problem, request: PageRequest, posted: boolean): PageContent {
-  const { title, fix } = problemKinds[problem.kind];
+function sectionAt({ target }: PageRequest): Section {
+  const path = target.slice(consolePath.length).split("?")[0]!;
+  return (findPage(path) ?? findAction(path))?.route.section ?? "overview";
+}
+
+/** `refused` is the error of a rejected form, if the page to which it returned has failed too. */
+export function errorPage(
+  problem: Problem,
+  request: PageRequest,
+  posted: boolean,
+  refused?: Problem,
+): PageContent {
+  const { title } = problemKinds[problem.kind];
   const { requestId, nowMs } = request;
-  const back = pageBefore(request);
+  const before = pageBefore(request);
+  // After a refusal, the Referer is this failing page, so Back would not help.
+  const back = before !== undefined && refused === undefined && request.mayOpen(before) ? before : undefined;
+  const section = sectionAt(request);
   const lacksToken = problem.kind === "forbidden" && problem.details.fix === undefined;
   return {
     title: problem.kind === "not-found" ? "Not found" : title,
@@ -31,16 +39,8 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
     body: (
       <>
         <div id="problem">
-          <NoticeBox tone={problem.status >= 500 ? "bad" : "warn"} title={problem.message} role="alert">
-            {posted && (
-              <p>
-                {problem.definite
-                  ? "Nothing was changed."
-                  : "The change may have been applied. Check the current state before you retry."}
-              </p>
-            )}
-            <ProseParagraph text={problem.ownFix ?? fixesHere[problem.kind] ?? fix} />
-          </NoticeBox>
+          {refused !== undefined && <ProblemBox of={refused} posted />}
+          {refused?.message !== problem.message && <ProblemBox of={problem} posted={posted} />}
         </div>
         {lacksToken && (
           <Commands
@@ -55,7 +55,7 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
           <Fact label="Request ID">
             <code>{requestId}</code>
           </Fact>
-          {problem.details.cause !== undefined && problem.details.cause.message !== problem.message && (
+          {problem.details.cause !== undefined && problem.details.cause.message !== reasonOf(problem) && (
             <Fact label="etcd error">
               <code>{problem.details.cause.message}</code>
             </Fact>
@@ -68,8 +68,8 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
                 {posted ? "Back to the form" : "Go back"}
               </a>
             )}
-            {problem.kind === "permission-denied" && (
-              <LinkButton href="/ui/account">View my permissions</LinkButton>
+            {section !== "overview" && (
+              <LinkButton href={sectionHref(section)}>{`Go to ${sections[section].text}`}</LinkButton>
             )}
             <LinkButton href="/ui/">Go to Overview</LinkButton>
           </p>
@@ -77,12 +77,4 @@ export function errorPage(problem: Problem, request: PageRequest, posted: boolea
       </>
     ),
   };
-}
-
-/** Returns the URL of the console page that the user came from (the Referer), if the user may open it with a GET. */
-function pageBefore(request: PageRequest): string | undefined {
-  const url = URL.parse(request.header("referer") ?? "");
-  if (url === null || url.host !== request.header("host") || !url.pathname.startsWith("/ui/"))
-    return undefined;
-  return request.mayOpen(url.pathname + url.search) ? url.pathname + url.search : undefined;
 }

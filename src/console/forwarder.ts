@@ -1,5 +1,5 @@
 /**
- * Forwards a request to the member that has the job, preview, plan or notice that it names. The first member
+ * Forwards a request to the member that has the job, preview, form or result that it names. The first member
  * authenticates the caller; the second checks the permissions and the form token, and writes the audit log.
  */
 import { type Static, Type } from "@sinclair/typebox";
@@ -14,10 +14,13 @@ import type { Answer } from "../api/http/answer";
 import { rawTarget } from "../api/http/raw-target";
 import type { Form } from "./form";
 import type { LiveCell } from "./html";
+import type { Action } from "./page";
 import { Query } from "./query";
 import type { Visit } from "./visit";
 
 const actionTimeoutMs = 30_000;
+/** Larger forms are imports, whose preview any member can make. */
+const forwardedFormBytesMax = 8 * 1024 ** 2;
 /** The headers that pages and actions read. Cookies and credentials stay with the first member. */
 const headerNames = [
   "content-type",
@@ -98,21 +101,34 @@ export class Forwarder {
     const owner = this.ownerOfPage(visit.node.target);
     if (owner !== undefined) return this.#forward(owner, visit, new Uint8Array(0));
     if (itemIn(visit.target.path) !== undefined) return undefined;
-    const actor = this.parts.relay.ownerOf(new Query(visit.target.query).text("done"));
+    const query = new Query(visit.target.query);
+    const actor = this.parts.relay.ownerOf(query.text("done") ?? query.text("step"));
     try {
       return actor && (await this.#forward(actor, visit, new Uint8Array(0)));
     } catch (error) {
-      // Only the notice is lost, and the page says so.
+      // Only the result is lost, and the page says so.
       if (error instanceof StoreError) return undefined;
       throw error;
     }
   }
 
-  /** Resolves with undefined if this member must run the action itself. */
-  async action(visit: Visit, form: Form, body: Uint8Array): Promise<Answer | undefined> {
-    const item = visit.path === "/keys/write" ? form.text("plan") : itemIn(visit.target.path);
-    const owner = mayForward(visit) ? this.parts.relay.ownerOf(item) : undefined;
-    return owner && this.#forward(owner, visit, body, actionTimeoutMs);
+  /**
+   * Resolves with undefined if this member must answer itself. A form goes to the member that rendered it, which has its
+   * plan and knows whether it was sent before.
+   */
+  async action(visit: Visit, action: Action, form: Form, body: Uint8Array): Promise<Answer | undefined> {
+    if (!mayForward(visit) || action.permission === "open") return undefined;
+    const item = itemIn(visit.target.path);
+    const owner = this.parts.relay.ownerOf(item ?? form.text("form-id"));
+    const isLargePreview = action.readOnly === true && body.length > forwardedFormBytesMax;
+    if (owner === undefined || isLargePreview) return undefined;
+    try {
+      return await this.#forward(owner, visit, body, actionTimeoutMs);
+    } catch (error) {
+      const hadNoEffect = error instanceof StoreError && (error.definite || action.readOnly === true);
+      if (hadNoEffect && item === undefined) return undefined;
+      throw error;
+    }
   }
 
   async cells(
@@ -177,7 +193,7 @@ export class Forwarder {
         identify: async () => this.#callerOf(request.caller),
         forwarded: { isSignedIn },
       });
-      // No page of a job or preview is streamed. For a notice, the first member then renders the page itself.
+      // No page of a job or preview is streamed. For a result, the first member then renders the page itself.
       if (typeof body === "function") throw refuse("responseTooLarge");
       return { status, headers, body: Buffer.from(body).toBase64() };
     } finally {
@@ -205,6 +221,10 @@ function described(caller: Caller): Static<typeof CallerShape> {
 
 function mayForward({ isAuthenticated, forwarded }: Visit): boolean {
   return isAuthenticated && forwarded === undefined;
+}
+
+export function namesItem(path: string): boolean {
+  return itemIn(path) !== undefined;
 }
 
 /** The id of the job or preview in a path. */

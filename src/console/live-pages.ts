@@ -84,8 +84,8 @@ export class LivePages {
 
   /** Renders the `<Live>` elements of a page with this caller's permissions. Undefined if the page is not live. */
   async #render(target: string, call: Call, origin: string): Promise<readonly LiveCell[] | undefined> {
-    // Members are polled only while a stream is open. So the status may be stale at the first update, or in a polling
-    // tab.
+    using _polls = this.options.services.status.keepFresh();
+    // Unless a stream is open, the status may be stale: at the first update, or in a polling tab.
     await this.options.services.status.refresh(stripAgeMsMax);
     const strip = this.#strip();
     if (target === stripTarget) return strip.cells;
@@ -97,6 +97,7 @@ export class LivePages {
       target,
       ...this.renderer.callerFields(call),
       formToken: "",
+      newFormId: () => "",
       theme: "system",
       zone: utc,
       origin,

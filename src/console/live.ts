@@ -156,7 +156,8 @@ export class LiveRooms {
 
   #update(room: Room): Promise<void> {
     room.rendering ??= this.#render(room)
-      .catch(() => {})
+      // The browsers reconnect, and get the error as the response. An open stream could not tell them.
+      .catch(() => room.watchers.forEach((watcher) => watcher.end()))
       .finally(() => {
         room.rendering = undefined;
       });

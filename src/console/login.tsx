@@ -6,17 +6,59 @@ import { NoticeBox } from "./components/boxes";
 import { Button, LinkButton } from "./components/button";
 import { ClusterName } from "./components/cluster-name";
 import { Form, TextField } from "./components/form";
+import type { Html } from "./html";
+import type { Notice } from "./notices";
 import type { Page, PageContent, PageRequest } from "./page";
 import { address } from "./query";
 import { plainText } from "./words";
 
 export const loginPath = "/login";
 
+/** The URL of the sign-in page, which redirects to `to` afterward. */
+export function loginHref(to: string, hasEnded: boolean): string {
+  return address(`/ui${loginPath}`, { to, ended: hasEnded });
+}
+
+/** The result of an action that has ended its own session. */
+export function lastContent({ text, body }: Notice): PageContent {
+  return {
+    title: text,
+    body: (
+      <div class="stack narrow-page">
+        <p>This change has ended your session.</p>
+        {body}
+        <div>
+          <LinkButton href={`/ui${loginPath}`} kind="primary">
+            Sign in again
+          </LinkButton>
+        </div>
+      </div>
+    ),
+  };
+}
+
 /** What was wrong with the last attempt. */
 interface Failure {
   readonly user?: string;
   readonly problem?: Problem;
   readonly providerProblem?: Problem;
+}
+
+function WhySignedOut({ query }: Pick<PageRequest, "query">): Html {
+  return (
+    <>
+      {query.has("ended") && (
+        <NoticeBox tone="warn" title="Your session has ended">
+          <p>Sign in to return to your page.</p>
+        </NoticeBox>
+      )}
+      {query.has("pending") && (
+        <NoticeBox tone="warn" title="Signed out on this member only">
+          <p>The session cookie remains valid on other members until the cluster accepts writes again.</p>
+        </NoticeBox>
+      )}
+    </>
+  );
 }
 
 export function loginPage(
@@ -35,11 +77,7 @@ export function loginPage(
     status: (problem ?? providerProblem)?.status ?? 200,
     body: (
       <Form request={request} action={loginPath} class="narrow sign-in">
-        {request.query.has("pending") && (
-          <NoticeBox tone="warn" title="Signed out on this member only">
-            <p>The session cookie remains valid on other members until the cluster accepts writes again.</p>
-          </NoticeBox>
-        )}
+        <WhySignedOut query={request.query} />
         {/* During an outage, a visitor learns only what /readyz says. */}
         {view.leader === undefined ? (
           <NoticeBox tone="bad" title="This member cannot reach a leader">

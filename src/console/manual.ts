@@ -50,8 +50,6 @@ export interface Topic {
   readonly summary: string;
   /** Search terms, separated by commas. A search for exactly one of them, or for the title, finds this page first. */
   readonly keywords: string;
-  /** The names of pages that were renamed to this one or merged into it. Their URLs redirect here. */
-  readonly formerNames?: readonly string[];
 }
 
 /** By heading, in display order. */
@@ -74,7 +72,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(consoleText),
       summary: "Sign in, check the cluster, edit keys and undo a mistake in the web console.",
       keywords: "console, web UI, shortcuts, cluster name",
-      formerNames: ["keys"],
     },
     {
       name: "install",
@@ -87,7 +84,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(productionText),
       summary: "Run a secure cluster on three machines, under systemd or with Docker Compose.",
       keywords: "deployment, secure cluster, systemd, unit file, Docker Compose",
-      formerNames: ["service"],
     },
     {
       name: "helm",
@@ -100,14 +96,12 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(kubernetesText),
       summary: "Use Keelson as the storage backend of the API server, and migrate a kubeadm cluster.",
       keywords: "k8s, kube-apiserver, kubeadm, Kubernetes control plane",
-      formerNames: ["kubeadm"],
     },
     {
       name: "migration",
       text: markdown(migrationText),
       summary: "Migrate from a running or stopped etcd cluster, and migrate back.",
       keywords: "migration, migrate, cutover, runbook",
-      formerNames: ["moving", "runbooks"],
     },
     {
       name: "standby",
@@ -140,7 +134,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(commandLineText),
       summary: "Connect to a cluster, work with keys, and import and export files.",
       keywords: "CLI, etcdctl, import, export, durations",
-      formerNames: ["terminal", "import-export"],
     },
   ],
   Operating: [
@@ -156,7 +149,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       summary: "Add, remove, replace and restart members.",
       keywords:
         "cluster, membership, managed mode, scale, add a member, replace a member, rolling restart, leader priority, quorum, failover, high availability, Raft, replication",
-      formerNames: ["clusters", "first-cluster", "managed", "replication"],
     },
     {
       name: "upgrades",
@@ -176,7 +168,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       summary: "Manage users and roles with a setup file, and configure the audit log and proxies.",
       keywords:
         "RBAC, authentication, authorization, access control, security, users, roles, permissions, password, login, audit log, apply, setup file, GitOps",
-      formerNames: ["apply"],
     },
     {
       name: "encryption",
@@ -189,7 +180,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(backupsText),
       summary: "Schedule and verify backups in directories and S3, and save snapshots.",
       keywords: "backup, S3, snapshot, snapshot save",
-      formerNames: ["snapshots"],
     },
     {
       name: "restore",
@@ -210,7 +200,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       summary: "Compact the history, recover from NOSPACE, and limit prefixes and users.",
       keywords:
         "space, NOSPACE, database space exceeded, compaction, defrag, disk full, ENOSPC, compression, quota, rate limit, multi-tenancy",
-      formerNames: ["alarms", "full-disks", "quotas"],
     },
     {
       name: "monitoring",
@@ -224,7 +213,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       summary: "Handle an emergency, or find the cause and the fix by symptom or message.",
       keywords:
         "troubleshoot, emergency, debugging, status, top, doctor, slow, latency, alarm, CORRUPT, corruption",
-      formerNames: ["diagnosis", "diagnostics"],
     },
   ],
   Concepts: [
@@ -245,7 +233,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(etcdText),
       summary: "Compatibility, differences and performance.",
       keywords: "compatibility, JSON gateway, performance, benchmark, throughput",
-      formerNames: ["performance"],
     },
   ],
   Reference: [
@@ -290,7 +277,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(errorsText),
       summary: "Startup errors, REST problem types and gRPC errors.",
       keywords: "startup errors, crash loop, problem types",
-      formerNames: ["startup-errors", "does-not-start"],
     },
     {
       name: "limits",
@@ -316,7 +302,6 @@ export const topicGroups: Readonly<Record<string, readonly Topic[]>> = {
       text: markdown(changelogText),
       summary: "What is new in each release, and its breaking changes with their upgrade steps.",
       keywords: "release notes, breaking changes, older releases, skip a release",
-      formerNames: ["older-releases"],
     },
   ],
 };
@@ -330,9 +315,4 @@ export function topicPath({ name, path }: Topic): string {
 
 export function topicHref({ name }: Topic): string {
   return `/ui/help/${name}`;
-}
-
-/** Finds a page by its current or a former name. */
-export function findTopic(name: string, among: readonly Topic[] = topics): Topic | undefined {
-  return among.find((topic) => topic.name === name || topic.formerNames?.includes(name));
 }

@@ -2,7 +2,6 @@
 import { dirname, join } from "node:path";
 import type { ClusterView } from "../service/status/cluster-status";
 import {
-  holdFlag,
   inheritedSettings,
   isCredentialFile,
   type Setting,
@@ -26,10 +25,9 @@ export const isSecure = (url: string): boolean => url.startsWith("https:");
 const valueOf = ({ settings }: Model, flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
 
-/** One line of a shell command for each setting. The command must begin with `startWords`. */
+/** One line of a shell command for each setting. */
 export function memberFlags(model: Model, name: string, clientUrl: string, peerUrl: string): string[] {
-  const inherited = inheritedSettings(model.settings).filter((one) => one.name !== holdFlag);
-  const lines = inherited.map(({ name: flag, value }) => {
+  const lines = inheritedSettings(model.settings).map(({ name: flag, value }) => {
     if (value === "true") return `--${flag}`;
     if (value === "false") return `--${flag}=false`;
     return `--${flag} ${shellQuoted(isCredentialFile(flag) ? splitAtName(value, model.name).join(name) : value)}`;

@@ -6,10 +6,11 @@ import type { Query } from "./query";
 /** Any request may end in a whole document, with the menu and the status bar. */
 const documentBytes = mediumRequestBytes;
 
-export function pageMemoryBytes({ memory }: Page, query: Query): number {
-  return Math.max(documentBytes, bytesNeeded(memory, query));
+/** `keptBytes` is the size of the step or refused form that the page shows. */
+export function pageMemoryBytes({ memory }: Page, query: Query, keptBytes = 0): number {
+  return Math.max(documentBytes, bytesNeeded(memory, query), parsedBodyFactor * keptBytes);
 }
 
-export function actionMemoryBytes({ memory }: Action, formBytes: number): number {
+export function actionMemoryBytes({ memory }: Pick<Action, "memory">, formBytes: number): number {
   return Math.max(documentBytes, bytesNeeded(memory, formBytes), parsedBodyFactor * formBytes);
 }

@@ -26,7 +26,7 @@ test("an entry and its shortcut lead to the first tab that the user may open", (
 });
 
 /** Users have these in bookmarks and runbooks. */
-const pathsOfRelease020 = `
+const releasedPaths = `
   / /account /activity /audit /backups /backups/list /backups/schedule /backups/stop /help /help/:topic /jobs/:id
   /key /key/delete /key/edit /key/history /key/new /key/restore /key/value /keys /keys/compare /keys/copy /keys/delete
   /keys/export /keys/import /keys/rename /keys/selected /keys/stamp /leases /leases/:id /leases/:id/revoke /leases/new
@@ -39,6 +39,6 @@ const pathsOfRelease020 = `
   .trim()
   .split(/\s+/);
 
-test("every page of release 0.2.0 is still at its URL", () => {
-  expect(pathsOfRelease020.map((path) => findPage(path)?.route.path)).toEqual(pathsOfRelease020);
+test("every released page is still at its URL", () => {
+  expect(releasedPaths.map((path) => findPage(path)?.route.path)).toEqual(releasedPaths);
 });

@@ -8,7 +8,7 @@ export function succeeded(
   text: string,
   command: Pick<Command, "text">,
   warning?: string,
-): Outcome {
+): Extract<Outcome, { kind: "done" }> {
   return {
     kind: "done",
     to,

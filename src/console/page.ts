@@ -46,6 +46,8 @@ export interface PageRequest extends StoreAccess {
   clicks(clears?: boolean): Promise<Clicks>;
   /** The CSRF token that every form must contain. The Form component adds it. */
   readonly formToken: string;
+  /** Returns a new form id, which is used to detect repeated submissions. The Form component adds it. */
+  newFormId(): string;
   readonly theme: Theme;
   /** The time zone of times that the user enters without one. Render times in UTC; `time-zone.ts` converts them. */
   readonly zone: string;
@@ -120,8 +122,10 @@ export type Outcome =
       /** The user to sign in after the action. Set only if the form contained that user's password. */
       readonly signIn?: string | undefined;
       readonly cookies?: readonly string[];
+      /** Shown instead of the page `to`, without a further request. For a member that is about to exit. */
+      readonly lastPage?: PageContent;
     }
-  /** A page is shown instead of a redirect: either the form with its errors, or a preview. */
+  /** Nothing was changed, and the next step is shown, such as a preview or a conflict. */
   | { readonly kind: "page"; readonly content: PageContent };
 
 export interface Action {
@@ -133,6 +137,8 @@ export interface Action {
   readonly memory: MemoryNeed<number>;
   /** What the action changes, so that a standby does not offer it. Not needed if `permission` requires write access. */
   readonly changes?: Changed;
+  /** True if the action changes nothing, as a preview does. It then runs again each time that its form is sent. */
+  readonly readOnly?: true;
   /**
    * True if the action changes only the session. Such an action appears neither in the audit log nor on the page
    * "Command history".
@@ -153,6 +159,8 @@ export interface Action {
    * in the Keelson-Form header.
    */
   readonly streamed?: boolean;
-  /** May throw Problems and StoreErrors, which are shown on an error page. */
+  /** May throw Problems and StoreErrors. The browser then returns to the form (`refusal.ts`). */
   run(request: PostRequest): Outcome | Promise<Outcome>;
+  /** Renders the step that showed this form again, from its fields. Needed if a restart would otherwise lose the input. */
+  review?(request: PostRequest): Promise<PageContent>;
 }

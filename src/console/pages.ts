@@ -19,21 +19,17 @@ import { quotasPage } from "./pages/quotas/list";
 import { maintenanceActions, maintenancePages } from "./pages/space/maintenance";
 import { spacePage } from "./pages/space/space";
 import { endRollback, rollbacksPage } from "./pages/rollbacks";
-import { scaleActions, scalePages } from "./pages/scale";
 import { restoreActions, restorePages } from "./pages/restore/all";
 import { snapshotActions, snapshotPages } from "./pages/snapshots";
 import { chooseTheme } from "./theme";
 import { chooseZone } from "./time-zone";
 import { accessActions, accessPages } from "./pages/access/all";
 import { clearScript, script } from "./pages/script";
-import { doReplaceMember, replaceMember } from "./pages/replace";
 
 export const pages: readonly Page[] = [
   overview,
   members,
   ...membershipPages,
-  ...scalePages,
-  replaceMember,
   member,
   ...keyPages,
   rollbacksPage,
@@ -70,8 +66,6 @@ export const actions: readonly Action[] = [
   chooseZone,
   ...labelActions,
   ...membershipActions,
-  ...scaleActions,
-  doReplaceMember,
   ...session,
   ...accessActions,
   clearScript,

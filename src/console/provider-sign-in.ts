@@ -120,7 +120,7 @@ export class ProviderSignIn {
   #failed(visit: Visit, to: string, problem: Problem): Answer {
     const request = this.renderer.request({ ...visit, target: { ...visit.target, query: "" } }, {});
     const content = loginPage(request, to, { providerProblem: problem });
-    return this.renderer.document(visit, request, content, { showsCluster: false });
+    return this.renderer.standalone(visit, request, content);
   }
 }
 

@@ -5,30 +5,44 @@ import { adviceHeaders, type Problem } from "../api/http/problem";
 import { whileLoggedIn } from "../transport/http/access/while-logged-in";
 import { ClicksBySession } from "./clicks";
 import { errorPage } from "./error-page";
+import { refilled } from "./forms/refill";
+import { type Result, Results } from "./forms/results";
+import { SentForms } from "./forms/sent-forms";
 import { pageHeaders } from "./headers";
 import { loginPath } from "./login";
-import { Notices } from "./notices";
+import type { Notice } from "./notices";
 import type { Page, PageContent, PageRequest, Section } from "./page";
 import type { Permissions } from "./permissions";
 import { Query } from "./query";
+import { pageBefore } from "./routes";
 import type { Sessions } from "./session";
 import { document, fragment } from "./shell";
-import type { ConsoleOptions, Visit } from "./visit";
+import { type ConsoleOptions, consolePath, isInPlaceSubmission, type Visit } from "./visit";
 
 /** The pages that show a warning when other machines can reach this member without authentication or TLS. */
 const warningPaths: ReadonlySet<string> = new Set(["/", "/members", "/users"]);
 
+/** Tells htmx to update the page's content. Morphing preserves the focus and the scroll position. */
+const updateMain = {
+  "hx-retarget": "#main",
+  "hx-reselect": "#main",
+  "hx-reswap": "outerMorph ignoreTitle:true",
+};
+
 interface DocumentOptions {
+  readonly notice?: Notice | undefined;
+  readonly isError?: boolean;
   readonly section?: Section;
   readonly live?: boolean;
-  /** Whether the caller may see the menu, the status bar and notices. Default true. */
+  /** Whether the caller may see the menu and the status bar. Default true. */
   readonly showsCluster?: boolean;
 }
 
 export class Renderer {
-  /** Actions add to these two, and pages show them. */
+  /** Actions add to these, and pages use them. */
   readonly clicks: ClicksBySession;
-  readonly notices: Notices;
+  readonly results: Results;
+  readonly sentForms: SentForms;
 
   constructor(
     private readonly options: ConsoleOptions,
@@ -37,7 +51,8 @@ export class Renderer {
   ) {
     const { relay } = options.services;
     this.clicks = new ClicksBySession(relay);
-    this.notices = new Notices(relay.ownPrefix);
+    this.results = new Results(relay.ownPrefix);
+    this.sentForms = new SentForms(relay.ownPrefix);
   }
 
   request(
@@ -50,6 +65,7 @@ export class Renderer {
       target: target.query === "" ? target.path : `${target.path}?${target.query}`,
       ...this.callerFields(call),
       formToken: session.formToken,
+      newFormId: () => this.sentForms.newId(),
       theme,
       zone,
       origin,
@@ -84,7 +100,13 @@ export class Renderer {
     return forwarded?.isSignedIn ?? this.sessions.callerOf(session) !== undefined;
   }
 
-  page(visit: Visit, request: PageRequest, page: Page, content: PageContent | Answer): Answer {
+  page(
+    visit: Visit,
+    request: PageRequest,
+    page: Page,
+    content: PageContent | Answer,
+    { notice, refusal, step }: Result,
+  ): Answer {
     if (!("title" in content)) {
       const { body } = content;
       const answer = { ...content, headers: { ...pageHeaders, ...content.headers } };
@@ -92,20 +114,30 @@ export class Renderer {
       const check = () => this.options.admission.checkAgain(page, visit.call.caller);
       return { ...answer, body: (writer) => body(whileLoggedIn(writer, check)) };
     }
-    return this.document(visit, request, content, {
-      section: page.section,
-      live: page.live === true,
+    return this.document(visit, request, refusal ? refilled(content, refusal) : content, {
+      section: step?.section ?? page.section,
+      live: page.live === true && step === undefined,
       showsCluster: visit.path !== loginPath,
+      notice,
     });
+  }
+
+  /** A page without the menu and status bar, such as the sign-in page or a removed member's last page. */
+  standalone(visit: Visit, request: PageRequest, content: PageContent): Answer {
+    return this.document(visit, request, content, { showsCluster: false });
   }
 
   error(visit: Visit, problem: Problem): Answer {
     const request = this.request({ ...visit, target: { ...visit.target, query: "" } }, {});
-    const content = errorPage(problem, request, visit.node.method === "POST");
     const showsCluster =
       visit.isAuthenticated && problem.kind !== "forbidden" && problem.kind !== "unauthorized";
+    const doneId = /(?:^|&)done=([\w-]+)/.exec(visit.target.query)?.[1];
+    // The page of a refused form may fail too. The error page must still show the form's result.
+    const result = showsCluster ? this.results.done(doneId, request) : {};
+    const content = errorPage(problem, request, visit.node.method === "POST", result.refusal?.problem);
     const headers = adviceHeaders(problem);
-    return this.document(visit, request, { ...content, headers }, { showsCluster });
+    const options = { showsCluster, notice: result.notice, isError: true };
+    return this.document(visit, request, { ...content, headers }, options);
   }
 
   /** Wraps a page's content in a full HTML document. A partial request from htmx gets only the content. */
@@ -113,7 +145,7 @@ export class Renderer {
     visit: Visit,
     request: PageRequest,
     content: PageContent,
-    { section, live = false, showsCluster = true }: DocumentOptions,
+    { section, notice, isError = false, live = false, showsCluster = true }: DocumentOptions,
   ): Answer {
     const { warnings, services, bootId } = this.options;
     const body = request.partial
@@ -123,18 +155,22 @@ export class Renderer {
           content,
           section,
           live,
-          notice: showsCluster
-            ? this.notices.find(request.query.text("done"), request.call.caller.user, request.nowMs)
-            : undefined,
+          notice,
           mayLogOut: this.isSignedIn(visit),
           warnings: showsCluster && request.may.root && warningPaths.has(visit.path) ? warnings() : [],
           view: showsCluster ? services.status.view(request.call) : undefined,
           bootId,
-          posted: visit.node.method === "POST",
+          postedFrom:
+            visit.node.method === "POST" ? (pageBefore(visit.node) ?? `${consolePath}/`) : undefined,
         });
     return {
       status: content.status ?? 200,
-      headers: { ...pageHeaders, vary: "HX-Request-Type, Cookie", ...content.headers },
+      headers: {
+        ...pageHeaders,
+        vary: "HX-Request-Type, Cookie",
+        ...(isInPlaceSubmission(visit) && !isError && updateMain),
+        ...content.headers,
+      },
       body: showsCluster ? this.permissions.filter(body.text, request) : body.text,
     };
   }

@@ -3,7 +3,7 @@ import { rawTarget } from "../api/http/raw-target";
 import { attempt } from "../base/attempt";
 import type { Action, Page } from "./page";
 import { actions, pages } from "./pages";
-import { consolePath } from "./visit";
+import { consolePath, type ConsoleRequest } from "./visit";
 
 export interface Match<Route> {
   readonly route: Route;
@@ -42,6 +42,14 @@ function router<Route extends { readonly path: string }>(
 
 export const findPage = router<Page>(pages);
 export const findAction = router<Action>(actions);
+
+/** The URL of the console page that a request comes from, according to its Referer. */
+export function pageBefore(request: Pick<ConsoleRequest, "header">): string | undefined {
+  const url = URL.parse(request.header("referer") ?? "");
+  if (url === null || url.host !== request.header("host") || !url.pathname.startsWith(`${consolePath}/`))
+    return undefined;
+  return findPage(url.pathname.slice(consolePath.length)) && url.pathname + url.search;
+}
 
 /** The page at this URL, if it is updated while open (`live: true`). */
 export function findLivePage(url: string): Match<Page> | undefined {

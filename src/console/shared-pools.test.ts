@@ -42,6 +42,9 @@ function planOf(valueBytes: number) {
   return {
     ...counts,
     first: [],
+    firstMerged: [],
+    rollbacks: [],
+    title: "",
     writes,
     forbidden: undefined,
     verb: "",

@@ -7,9 +7,12 @@ import { LinkButton } from "./components/button";
 import { ClusterName } from "./components/cluster-name";
 import { Icon } from "./components/icon";
 import { Live } from "./components/live";
+import { OtherConsoles } from "./components/other-consoles";
 import { State, verdictTone } from "./components/state";
 import { ExactTime } from "./components/values";
+import { withoutParameter } from "./forms/results";
 import { Html } from "./html";
+import { loginHref } from "./login";
 import { Rail, Tabs, tabsOf } from "./menu";
 import type { Notice } from "./notices";
 import type { PageContent, PageRequest, Section, Theme } from "./page";
@@ -35,14 +38,13 @@ interface ShellInput {
   /** Undefined if the user is not allowed to see the cluster status. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
-  /** Whether this page is the response to a POST. A link cannot reload such a page, because links send a GET. */
-  readonly posted?: boolean;
+  /** Set if this page is the response to a POST, which a link cannot repeat. It is the URL of the form's page. */
+  readonly postedFrom?: string | undefined;
 }
 
-/** The URL for links back to this page. After a POST, it is the URL of the section's main page instead. */
-function homeOf({ request, section = "overview", posted }: ShellInput): string {
-  if (posted !== true) return withoutNotice(request.target);
-  return sectionHref(section);
+/** The URL for links back to this page. */
+function homeOf({ request, postedFrom }: ShellInput): string {
+  return withoutNotice(postedFrom ?? request.target);
 }
 
 /** A page without live content of its own subscribes to this URL, to get updates of the status bar only. */
@@ -78,7 +80,13 @@ export function document(input: ShellInput): Html {
   const tabHref = section !== undefined && tabsOf(section, request).length > 0 && sectionHref(section);
   const trail = (content.trail ?? []).filter(({ href }) => href !== tabHref);
   const markup = (
-    <html lang="en" data-theme={request.theme} data-zone={request.zone} data-boot={bootId}>
+    <html
+      lang="en"
+      data-theme={request.theme}
+      data-zone={request.zone}
+      data-boot={bootId}
+      data-posted-from={input.postedFrom}
+    >
       <head>
         <HeadTags title={titleOf(content, view)} theme={request.theme} />
         <meta name="htmx-config" content={htmxConfig} />
@@ -89,20 +97,13 @@ export function document(input: ShellInput): Html {
         <a class="skip" href="#main">
           Skip to content
         </a>
-        <Strip view={view} nowMs={request.nowMs} target={input.posted === true ? undefined : homeOf(input)} />
+        <Strip view={view} nowMs={request.nowMs} target={homeOf(input)} />
         {view !== undefined && (
           <Rail request={request} section={section} mayLogOut={input.mayLogOut} returnTo={homeOf(input)} />
         )}
         <main id="main" class={content.wide === true ? "wide" : undefined} tabindex="-1">
           {view !== undefined && section !== undefined && <Tabs section={section} request={request} />}
-          <div id="stale" class="stale" role="alert" hidden>
-            <Icon name="unplug" />
-            <p>
-              Stale since <time id="stale-since"></time>. The server is not responding. Updates resume
-              automatically when it is reachable.
-            </p>
-            <a href={homeOf(input)}>Reload</a>
-          </div>
+          {view !== undefined && <StaleBanner request={request} view={view} path={homeOf(input)} />}
           {notice !== undefined && (
             <NoticeBox tone={notice.tone} title={notice.text} role="status">
               {notice.body}
@@ -148,6 +149,30 @@ export function document(input: ShellInput): Html {
     </html>
   );
   return new Html(`<!doctype html>${markup.text}`, markup.cells);
+}
+
+/** `console.client.js` shows it when updates fail, and fills in the reason. */
+function StaleBanner({ request, view, path }: Parameters<typeof OtherConsoles>[0]): Html {
+  return (
+    <div id="stale" class="stale" role="alert" hidden>
+      <Icon name="unplug" />
+      <p>
+        Stale since <time id="stale-since"></time>. <span id="stale-reason"></span>
+        {view.members.filter(({ learner }) => !learner).length > 1 && (
+          <span class="stale-others">
+            {" "}
+            You can also open this page on <OtherConsoles request={request} view={view} path={path} />.
+          </span>
+        )}
+      </p>
+      <a id="stale-reload" href={path}>
+        Reload
+      </a>
+      <a id="stale-sign-in" href={loginHref(path, true)} hidden>
+        Sign in
+      </a>
+    </div>
+  );
 }
 
 /** Names the variables and flags that supply credentials, because displayed commands contain none. */
@@ -215,7 +240,7 @@ function LiveUpdates({ target }: { readonly target: string }): Html {
 }
 
 function withoutNotice(target: string): string {
-  return target.replace(/([?&])done=[^&]*&?/, "$1").replace(/[?&]$/, "");
+  return withoutParameter(target, "done");
 }
 
 function titleOf({ title }: PageContent, view: ClusterView | undefined): string {

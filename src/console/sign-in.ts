@@ -12,7 +12,7 @@ import type { PostRequest } from "./page";
 import { address } from "./query";
 import type { Renderer } from "./renderer";
 import type { Session, Sessions, SessionSharing } from "./session";
-import { consolePath, localTarget, redirect, type Visit } from "./visit";
+import { consolePath, isInPlaceSubmission, localTarget, redirect, type Visit } from "./visit";
 
 export class SignIn {
   constructor(
@@ -24,26 +24,15 @@ export class SignIn {
   ) {}
 
   /**
-   * Sets the caller of the visit, from its session or else from the credentials that REST accepts. Returns undefined if
-   * the request may proceed. Otherwise returns a redirect, for example to the login page, or throws a `Problem`.
+   * Sets the caller of the visit, from its session or else from the credentials that REST accepts. Throws a `Problem` if
+   * there is none. The sign-in page needs no caller.
    */
-  async authenticate(visit: Visit): Promise<Answer | undefined> {
-    const { access, sessions } = this;
-    const { node, path, session } = visit;
-    if (path === loginPath)
-      return access.needsToken || access.needsUser ? undefined : redirect(`${consolePath}/`);
-    try {
-      const signedIn = visit.forwarded === undefined ? sessions.callerOf(session) : undefined;
-      const caller = signedIn ?? (await visit.identify());
-      visit.call = new PlainCall(caller, undefined, node);
-      visit.isAuthenticated = true;
-      return undefined;
-    } catch (error) {
-      const mayLogIn = error instanceof Problem && error.kind === "unauthorized";
-      if (!mayLogIn || node.header("authorization") !== undefined || visit.isBackground) throw error;
-      const to = node.method === "POST" ? `${consolePath}/` : node.target;
-      return redirect(address(consolePath + loginPath, { to }));
-    }
+  async authenticate(visit: Visit): Promise<void> {
+    if (visit.path === loginPath) return;
+    const signedIn = visit.forwarded === undefined ? this.sessions.callerOf(visit.session) : undefined;
+    const caller = signedIn ?? (await visit.identify());
+    visit.call = new PlainCall(caller, undefined, visit.node);
+    visit.isAuthenticated = true;
   }
 
   async logIn(visit: Visit, request: PostRequest): Promise<Answer> {
@@ -52,16 +41,15 @@ export class SignIn {
     const user = form.text("user") ?? "";
     const result = await this.#attempt(user, form.text("token") ?? "", visit);
     if (!(result instanceof Problem)) return redirect(to, result.cookie);
-    return this.renderer.document(visit, request, loginPage(request, to, { user, problem: result }), {
-      showsCluster: false,
-    });
+    return this.renderer.standalone(visit, request, loginPage(request, to, { user, problem: result }));
   }
 
-  async logOut({ session, origin }: Visit): Promise<Answer> {
+  async logOut({ session, origin, call }: Visit): Promise<Answer> {
     const [{ cookie, isPending }] = await Promise.all([
       this.sessions.end(session, origin),
       this.renderer.clicks.collect(session.id, true),
     ]);
+    this.audit.record(call, { kind: "login", action: "Console sign-out" });
     return redirect(address(consolePath + loginPath, { pending: isPending }), cookie);
   }
 
@@ -95,6 +83,13 @@ export class SignIn {
     audit.record({ caller: access.needsUser ? access.logins!.root : admin, remote: node.remote }, event);
     return sessions.ofToken(origin);
   }
+}
+
+/** Whether to redirect to the sign-in page. Scripts, and requests with an Authorization header, get status 401 instead. */
+export function needsSignIn(visit: Visit, { kind }: Problem): boolean {
+  const isScript = visit.isBackground && !isInPlaceSubmission(visit);
+  const hasCredentials = visit.node.header("authorization") !== undefined;
+  return kind === "unauthorized" && !visit.isAuthenticated && !isScript && !hasCredentials;
 }
 
 /** What the login form shows for a refused password. It shows only the message, so that includes any advice. */

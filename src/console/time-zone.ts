@@ -5,7 +5,7 @@
 import { isTimeZone, offsetsOf } from "../base/text/time";
 import type { Answer, BodyWriter } from "../api/http/answer";
 import { Problem } from "../api/http/problem";
-import type { Action } from "./page";
+import type { Action, PageRequest } from "./page";
 import { preferenceCookie } from "./theme";
 
 export const zoneCookie = "keelson-zone";
@@ -19,6 +19,9 @@ function isValid(zone: string): boolean {
 export function zoneOfCookie(value: string | undefined): string {
   return value !== undefined && isValid(value) ? value : utc;
 }
+
+/** The last sentence of the help text of each time field. */
+export const zoneHelp = ({ zone }: Pick<PageRequest, "zone">): string => `Time zone: ${zone}.`;
 
 export const chooseZone: Action = {
   path: "/zone",

@@ -76,5 +76,17 @@ export function redirect(to: string, cookie?: string): Answer {
   return { status: 303, headers, body: "" };
 }
 
+/** Whether htmx has submitted a form (`<Form inPlace>`). It is also true after that request was redirected. */
+export function isInPlaceSubmission({ node }: Visit): boolean {
+  return /^form(?:#|$)/.test(node.header("hx-source") ?? "");
+}
+
+/** Makes the browser open a page. htmx would follow an ordinary redirect in the background. */
+export function openPage(visit: Visit, to: string, cookie?: string): Answer {
+  if (!isInPlaceSubmission(visit)) return redirect(to, cookie);
+  const { location: _location, ...headers } = redirect(to, cookie).headers ?? {};
+  return { status: 200, headers: { ...headers, "hx-redirect": to }, body: "" };
+}
+
 /** The maximum age of the other members' status in the status bar. */
 export const stripAgeMsMax = 2_000;

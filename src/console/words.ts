@@ -1,6 +1,5 @@
 /** Texts about members that several pages use. */
 import type { ClusterView, MemberView } from "../service/status/cluster-status";
-import { startWords } from "../service/deployment/settings";
 import { isFresh, roleLabels, roleOf } from "../service/status/member-state";
 import { shellQuoted } from "./components/values";
 import { isSecure, memberFlags, type Model } from "./member-flags";
@@ -84,12 +83,15 @@ export function isLocalUrl(url: string): boolean {
   return url.startsWith("http") && isLoopbackUrl(url);
 }
 
-/** A name that no member has. */
-export function freeName({ members }: ClusterView): string {
+/** Names for new members. Removed members count, because their data directories may still exist under their names. */
+export function freeNames({ members, removedMembers }: ClusterView, count: number): string[] {
   const taken = new Set(members.map(({ name, expectedName }) => name || expectedName));
-  let number = members.length + 1;
-  while (taken.has(`n${number}`)) number++;
-  return `n${number}`;
+  let number = members.length + removedMembers;
+  return Array.from({ length: count }, () => {
+    do number++;
+    while (taken.has(`n${number}`));
+    return `n${number}`;
+  });
 }
 
 /** Turns advertised URLs into listen URLs. Host names become 0.0.0.0, because a listener needs an IP address. */
@@ -133,7 +135,7 @@ export function joinCommand(
   };
   const [client, peer] = [shellQuoted(clientUrl), shellQuoted(ownPeerUrl)];
   return [
-    `${startWords(model.settings)} --name ${shellQuoted(name)} --data-dir ${shellQuoted(memberAddress?.dataDirectory ?? `${name}.keelson`)}`,
+    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(memberAddress?.dataDirectory ?? `${name}.keelson`)}`,
     `--join ${shellQuoted(clusterUrl)}`,
     `--listen-client-urls ${listenUrls(client)} --advertise-client-urls ${client}`,
     `--listen-peer-urls ${listenUrls(peer)} --initial-advertise-peer-urls ${peer}`,

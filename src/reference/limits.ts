@@ -126,8 +126,8 @@ function sections(): Record<string, readonly Row[]> {
       ],
       ["Keys per delete", limit("console/pages/keys/delete.tsx", "deletedKeysMax")],
       ["Operations in an atomic undo or rename", limit("service/browse/key-browser.ts", "stepOperationsMax")],
-      ["Form size", limit("console/action-runner.ts", "bodyBytesMaxDefault")],
-      ["Size of a form with a value", limit("console/pages/keys/edit.tsx", "formBytesMax")],
+      ["Form size", limit("console/forms/posts.ts", "bodyBytesMaxDefault")],
+      ["Size of a form with a value", limit("console/pages/restore/choose.tsx", "formBytesMax")],
       ["Pages with live updates per member", pool("console/live.ts")],
     ],
   };
@@ -144,6 +144,7 @@ const memoryLimitTexts: Record<keyof ReturnType<typeof memoryLimitsOf>, string> 
   eventMemoryBytesMax: "Events being sent, for REST watches and for all others (each, shared)",
   recordCacheBytesMax: "Cache of recently read values",
   storedPlanBytesMax: "Unconfirmed previews of imports, copies and undos in the console",
+  storedPageBytesMax: "Pages and refused forms that the console keeps for Back and reload",
   requestQueueBytesMax: "Requests that wait for memory (shared)",
   openRequestsMax: "Open REST watches, lock requests, and other requests (each)",
 };

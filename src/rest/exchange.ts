@@ -169,7 +169,7 @@ export class Exchange implements RestRequest<Record<string, unknown>, Record<str
     return coding === undefined ? bytes : decompressed(bytes, coding, bytesMax);
   }
 
-  /** Rejects options in a body that the operation would ignore. Other content is accepted, as in earlier releases. */
+  /** Rejects options in a body that the operation would ignore. Other content is accepted. */
   async #checkUnusedBody({ query }: Operation, bytesMax: number): Promise<void> {
     if ((this.header("transfer-encoding") ?? this.header("content-length") ?? "0") === "0") return;
     const text = Buffer.from(await this.plain.readBody(bytesMax)).toString();

@@ -7,6 +7,8 @@ export const texts = (description: string) => Type.Array(Type.String(), { descri
 export const boolean = (description: string) => Type.Boolean({ description });
 export const integer = (description: string) => Type.Integer({ description });
 export const number = (description: string) => Type.Number({ description });
+export const list = <Item extends TSchema>(description: string, item: Item) =>
+  Type.Array(item, { description });
 export const optionalText = (description: string, rules?: StringOptions) =>
   Type.Optional(text(description, rules));
 export const optionalTexts = (description: string) => Type.Optional(texts(description));
@@ -15,4 +17,4 @@ export const optionalInteger = (description: string) => Type.Optional(integer(de
 export const optionalNumber = (description: string) => Type.Optional(number(description));
 export const optionalTime = (description: string) => optionalText(description, { format: "date-time" });
 export const optionalList = <Item extends TSchema>(description: string, item: Item) =>
-  Type.Optional(Type.Array(item, { description }));
+  Type.Optional(list(description, item));

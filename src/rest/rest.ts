@@ -307,7 +307,7 @@ export class RestApi {
     };
   }
 
-  #report({ plain, caller, body, operation, rawPath }: Exchange, problem?: Problem): void {
+  #report({ plain, caller, trace, body, operation, rawPath }: Exchange, problem?: Problem): void {
     const asked = operation ?? this.#router.operationOf(plain.method, rawPath);
     const route = asked && { path: basePath + asked.path, title: asked.summary };
     const event = requestEvent(plain, route, problem);
@@ -318,7 +318,7 @@ export class RestApi {
     // In an invalid request, a secret may be in any field, as in the user name "alice:password".
     const shown = isObject && problem?.status !== 400 ? JSON.stringify(body, fields) : undefined;
     const detail = [event.detail, shown === "{}" ? "" : shown].join(" ").trim();
-    this.options.audit?.record({ caller, remote: plain.remote }, { ...event, detail });
+    this.options.audit?.record({ caller, remote: plain.remote, trace }, { ...event, detail });
   }
 
   #refusal(exchange: Exchange, error: unknown): Answer {

@@ -107,7 +107,7 @@ export async function revisionOf(
   if (query.time === undefined) return query.revision ?? 0n;
   if (query.revision !== undefined)
     throw new Problem("bad-parameter", "Specify either revision or time, not both.");
-  // As in earlier releases, a read at a time in the future returns the current state.
+  // A read at a time in the future returns the current state.
   return revisionAt(query.time, call, services, { serializable: query.serializable, allowsFuture: true });
 }
 

@@ -1,7 +1,6 @@
 /** Rotates the data keys of members on request, and waits until the old keys are gone from their key rings. */
 import { Type } from "@sinclair/typebox";
 import { GrpcCode, messageOf, refuse, StoreError } from "../base/errors";
-import { dataKeyRotationLevel } from "../base/feature-level";
 import type { MemberId } from "../base/ids";
 import type { MemberWith } from "../member/member";
 import { emptyObject, json, peerMethod, type PeerMethod } from "../member/requests/peer-method";
@@ -33,8 +32,6 @@ export class DataKeyRotation {
   /** The members that encrypt their data, of all or of `only`. Rejects unless all of those can be asked. */
   async choose(only?: MemberId): Promise<OtherMember[]> {
     const { state } = this.member;
-    if (!(await this.member.reachesLevel(dataKeyRotationLevel)))
-      throw refusal("rotating data keys on request requires feature level 6; upgrade all members first");
     const members = state.cluster
       .members()
       .filter(({ ID, name }) => name !== "" && ID === (only ?? ID))

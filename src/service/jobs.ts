@@ -39,6 +39,14 @@ export interface JobContext extends Call {
   progress(done: number, total: number): void;
 }
 
+/** Learns which request started each job, and how the job ended. */
+export interface JobObserver {
+  /** Returns the function to call when the job has ended. */
+  started(id: string, call: Call): (ended: JobView) => void;
+  /** The request waits for its job, so its response is the outcome. */
+  followed(call: Call): void;
+}
+
 /** A job stays listed after it ends. Its `work` is then cleared, to free memory. */
 interface Job {
   readonly user: string;
@@ -74,6 +82,7 @@ export class Jobs {
     /** The prefix of job ids, which makes them unique across members and restarts. */
     readonly prefix: string,
     private readonly wallMs: () => number,
+    private readonly observer?: JobObserver,
   ) {}
 
   /** Starts a job. Throws a StoreError if too many jobs are running. */
@@ -106,12 +115,15 @@ export class Jobs {
     job.work = context;
     this.#jobs.set(id, job);
     job.outcome = work(context);
-    job.outcome.then(
-      // If a job finishes although it was canceled, it is "done", because its work has taken effect.
-      (result) => this.#end(job, "done", result, undefined),
-      (error: unknown) =>
-        this.#end(job, context.canceled ? "canceled" : "failed", undefined, messageOf(error)),
-    );
+    const ended = this.observer?.started(id, call);
+    void job.outcome
+      .then(
+        // If a job finishes although it was canceled, it is "done", because its work has taken effect.
+        (result) => this.#end(job, "done", result, undefined),
+        (error: unknown) =>
+          this.#end(job, context.canceled ? "canceled" : "failed", undefined, messageOf(error)),
+      )
+      .then(() => ended?.(job.view));
     return job.view as JobView<Result>;
   }
 
@@ -134,6 +146,7 @@ export class Jobs {
   /** Waits for a job that has just been started, and returns its result or throws its error. It is canceled with `call`. */
   follow(id: string, call: Call): Promise<unknown> {
     const { outcome } = this.#jobs.get(id)!;
+    this.observer?.followed(call);
     call.onCancel(() => this.cancel(id));
     return outcome!;
   }

@@ -1,8 +1,6 @@
 import { expect, test } from "bun:test";
 import { World } from "../../test/sim/world";
 import { ownCall } from "../api/plain-call";
-import { refusals } from "../base/errors";
-import { recordsLevel } from "../base/feature-level";
 import { labelKind, labelRecordName } from "../state/label-record";
 import { LabelService } from "./label";
 import { RecordService } from "./records";
@@ -19,15 +17,6 @@ test("a label is set, renamed with its color, and removed", () => {
   world.clock.settle(new RecordService(member).put(labelKind, labelRecordName, newer, ownCall));
   expect(world.clock.settle(label.get())).toEqual({ name: "a", color: "gray" });
   world.clock.settle(label.remove(ownCall));
-  expect(world.clock.settle(label.get())).toBeUndefined();
-  world.clock.settle(member.stop());
-});
-
-test("a label is refused while a member runs an older release", () => {
-  const world = new World(1);
-  const member = world.start({ newestLevel: recordsLevel });
-  const label = new LabelService(member);
-  expect(() => world.clock.settle(label.set("a", "blue", ownCall))).toThrow(refusals.olderMembers.text);
   expect(world.clock.settle(label.get())).toBeUndefined();
   world.clock.settle(member.stop());
 });

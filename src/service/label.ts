@@ -7,8 +7,6 @@ import {
   type LabelColor,
   labelColors,
 } from "../base/domain/cluster-label";
-import { refuse } from "../base/errors";
-import { clusterLabelLevel } from "../base/feature-level";
 import { waitIn } from "../base/trace";
 import type { MemberWith } from "../member/member";
 import { labelIn, labelKind, labelRecordName } from "../state/label-record";
@@ -32,7 +30,6 @@ export class LabelService {
   async set(name: string, color: LabelColor | undefined, call: Call): Promise<ClusterLabel> {
     assert(faultOfLabelName(name) === undefined, "the cluster name must be validated by the caller");
     checkRoot(this.member, call);
-    if (!(await this.member.reachesLevel(clusterLabelLevel))) throw refuse("olderMembers");
     const label = { name, color: color ?? (await this.get())?.color ?? labelColors[0] };
     await this.#records.put(labelKind, labelRecordName, label, call);
     return label;

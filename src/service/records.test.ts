@@ -2,7 +2,6 @@ import { expect, test } from "bun:test";
 import { World } from "../../test/sim/world";
 import { ownCall } from "../api/plain-call";
 import { refusals } from "../base/errors";
-import { usersLevel } from "../base/feature-level";
 import { noteKind } from "../state/test-support";
 import { RecordService } from "./records";
 
@@ -17,14 +16,5 @@ test("a record is put, read and deleted through the log", () => {
   );
   world.clock.settle(records.delete(noteKind, "a", ownCall, version));
   expect(records.local(noteKind)).toEqual([]);
-  world.clock.settle(member.stop());
-});
-
-test("below their feature level, records are refused", () => {
-  const world = new World(1);
-  const member = world.start({ newestLevel: usersLevel });
-  expect(() => world.clock.settle(new RecordService(member).put(noteKind, "a", "1", ownCall))).toThrow(
-    refusals.olderMembers.text,
-  );
   world.clock.settle(member.stop());
 });

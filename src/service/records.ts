@@ -24,8 +24,8 @@ export class RecordService {
 
   /**
    * Writes a named record and resolves with its new version. If `ifVersion` is given, the record must currently
-   * have that version; 0 means that it must not exist. Rejects with `recordChanged`, `recordTooLarge`,
-   * `tooManyRecords` or `olderMembers`.
+   * have that version; 0 means that it must not exist. Rejects with `recordChanged`, `recordTooLarge` or
+   * `tooManyRecords`.
    */
   put<Value>(
     kind: RecordKind<Value>,

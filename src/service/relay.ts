@@ -3,7 +3,6 @@
  * balancer the next request may arrive at any member, so the id of each such item begins with that of its member.
  */
 import { GrpcCode, messageOf, StoreError } from "../base/errors";
-import { relayedCallsLevel } from "../base/feature-level";
 import { hex16, type MemberId } from "../base/ids";
 import type { MemberWith } from "../member/member";
 import { PeerCallError } from "../member/requests/peer-calls";
@@ -31,10 +30,9 @@ export class Relay {
     this.ownPrefix = ownerPrefixOf(member.id);
   }
 
-  /** The other members that have started. None while the cluster may contain older releases, which lack these calls. */
+  /** The other members that have started. */
   others(): OtherMember[] {
     const { state, id } = this.member;
-    if (state.featureLevel < relayedCallsLevel) return [];
     const others = state.cluster.members().filter(({ ID, name }) => ID !== id && name !== "");
     return others.map(({ ID, name }) => ({ id: ID, name }));
   }

@@ -2,7 +2,6 @@ import { afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { World } from "../../test/sim/world";
 import { refuse } from "../base/errors";
-import { leaseConditionsLevel, recordsLevel } from "../base/feature-level";
 import type { Member } from "../member/member";
 import { DeleteRangeRequestSchema, PutRequestSchema } from "../proto/gen/etcd/rpc_pb";
 import { LeaseService } from "./rpc/lease";
@@ -17,7 +16,6 @@ let leases: TtlLeases;
 beforeEach(() => {
   world = new World(1);
   member = world.start();
-  expect(world.clock.settle(member.reachesLevel(leaseConditionsLevel))).toBe(true);
   service = new LeaseService(member);
   leases = new TtlLeases(member, service);
 });
@@ -73,15 +71,4 @@ test("a put with an unknown outcome keeps its lease if it was applied, and other
   }
   world.clock.run(2_000);
   expect(keysByLease()).toEqual([["applied"]]);
-});
-
-test("nothing is revoked while a member of an older release would ignore the condition", () => {
-  Object.defineProperty(member.state, "featureLevel", { value: recordsLevel, configurable: true });
-  world.clock.settle(put("a"));
-  world.clock.settle(put("a"));
-  world.clock.run(2_000);
-  expect(keysByLease()).toEqual([[], ["a"]]);
-  Reflect.deleteProperty(member.state, "featureLevel");
-  world.clock.run(2_000);
-  expect(keysByLease()).toEqual([["a"]]);
 });

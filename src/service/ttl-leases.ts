@@ -1,12 +1,11 @@
 /**
  * The leases of REST puts with `?ttl=`. Each put gets a new lease, so a failed put changes no key's expiry. This member
- * remembers the leases that it granted, and revokes each one when no key is attached to it any more. After a restart, or
- * below feature level 5, unused leases remain until they expire.
+ * remembers the leases that it granted, and revokes each one when no key is attached to it any more. After a restart,
+ * unused leases remain until they expire.
  */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../api/call";
 import { StoreError } from "../base/errors";
-import { leaseConditionsLevel } from "../base/feature-level";
 import type { LeaseId, Revision } from "../base/ids";
 import type { MemberWith } from "../member/member";
 import { LeaseGrantRequestSchema, RangeRequestSchema } from "../proto/gen/etcd/rpc_pb";
@@ -105,12 +104,7 @@ export class TtlLeases {
   async #release(id: LeaseId, reserved = this.#reservedLeases()): Promise<void> {
     const { state } = this.member;
     if (state.leases.info(id) === undefined) return void this.#granted.delete(id);
-    if (
-      reserved.has(id) ||
-      state.leases.keysOf(id, 1).length > 0 ||
-      state.featureLevel < leaseConditionsLevel
-    )
-      return;
+    if (reserved.has(id) || state.leases.keysOf(id, 1).length > 0) return;
     try {
       await this.service.revokeIfUnused(id);
     } catch (error) {

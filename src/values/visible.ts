@@ -39,9 +39,17 @@ export function visible(
   return { pieces, bytes };
 }
 
+/** Like `piecesOf`, but also names a space at the start or end of a whole key, where it could not be seen. */
+export function piecesWithEdges(bytes: Uint8Array, { start = true, end = true } = {}): Piece[] {
+  const space = { text: codePointOf(" "), named: true };
+  const before = start && bytes[0] === 0x20 ? [space] : [];
+  const after = end && bytes.length > before.length && bytes.at(-1) === 0x20 ? [space] : [];
+  return [...before, ...piecesOf(bytes.subarray(before.length, bytes.length - after.length)), ...after];
+}
+
 /** Formats bytes as one line for titles and sentences. Invisible characters appear as codes, such as ⟨U+202E⟩. */
 export function plainLine(bytes: Uint8Array, bytesMax = 200): string {
-  const text = piecesOf(bytes.subarray(0, bytesMax))
+  const text = piecesWithEdges(bytes.subarray(0, bytesMax), { end: bytes.length <= bytesMax })
     .map((piece) => (piece.named ? `⟨${piece.text}⟩` : piece.text))
     .join("");
   return bytes.length > bytesMax ? `${text}…` : text;

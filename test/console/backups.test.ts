@@ -30,9 +30,10 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
   const press = (name: string) => clickThrough(page.getByRole("button", { name, exact: true }));
   const follow = (name: string) => clickThrough(page.locator("main").getByRole("link", { name }));
   const schedule = async (destination: string, click = clickThrough) => {
-    await page.getByLabel("Schedule", { exact: true }).fill("@yearly");
+    await page.getByLabel("Schedule", { exact: true }).selectOption("Custom");
+    await page.getByLabel("Custom schedule").fill("@yearly");
     await page.getByLabel("Destinations").fill(destination);
-    await page.getByLabel("Log archive interval").fill("1s");
+    await page.getByLabel("Log archive interval").selectOption("1s");
     await click(page.getByRole("button", { name: "Test and save" }));
   };
   const preview = async (point: string) => {
@@ -88,7 +89,9 @@ test("a wiped cluster is restored from its bucket to a point in time", async () 
   expect(await accessFindings(page)).toEqual([]);
   // Nothing shows that the lost cluster is this one's predecessor, so its series has to be chosen.
   await preview(moment);
-  const [, lostSeries] = /--series (\w+)/.exec(await page.locator("#point-problem").innerText())!;
+  const [, lostSeries] = /(\w+) in the field "Series"/.exec(
+    await page.locator("#point-problem").innerText(),
+  )!;
   await page.locator("#series").selectOption(lostSeries!);
   await preview(moment);
   await replace();

@@ -1,6 +1,15 @@
-/** Creates and deletes Kubernetes objects as an API server does, through the REST API. */
+/** Creates and deletes Kubernetes objects as an API server does, through the REST API, and finds the forms that undo it. */
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
 import type { RestoreClient } from "../tools/restores";
+import type { Visited } from "./visitor";
+
+type Form = Visited["forms"][number];
+
+export const findPath = "/ui/restore/find";
+/** The rows of the list of deletions post to the same path as the search. */
+export const isSearch = ({ fields }: Form): boolean => fields.some(([name]) => name === "since");
+export const searchForm = ({ forms }: Visited): Form => forms.find(isSearch)!;
+export const pathOf = ({ url }: Visited): string => url.split("?")[0]!;
 
 export function putObject(api: RestoreClient, key: string, fields?: ObjectFields): Promise<void> {
   return api.put({ [encodeURIComponent(key)]: objectJson(key, fields) });

@@ -69,14 +69,6 @@ test("styles, fonts, scripts, the manual and the API explorer are inside the exe
   await page.context().close();
 });
 
-test("a link to a section of an earlier manual opens the section that replaced it", async () => {
-  const page = await browser.page([server.url]);
-  await page.goto(`${server.url}/ui/help/managed#lost-quorum`, { waitUntil: "commit" });
-  await page.waitForURL(`${server.url}/ui/help/restore#recover-from-quorum-loss`);
-  expect(await page.innerText("#recover-from-quorum-loss")).toContain("Recover from quorum loss");
-  await page.context().close();
-});
-
 test.each([true, false])("a million keys are counted, paged and searched (scripts %p)", async (scripts) => {
   const page = await browser.page([server.url], { scripts });
   const shown = () => page.locator("tbody th a").allTextContents();

@@ -129,7 +129,11 @@ const quorum = (voters: number, answering = voters): Quorum => {
   return { voters, needed, answering, canLose: spare < 0 ? "no quorum" : `${spare} of ${voters}` };
 };
 
-async function previewAddition(seat: ClusterMember, at: ClusterMember, kind: "Learner" | "Voting member") {
+async function previewAddition(
+  seat: ClusterMember,
+  at: ClusterMember,
+  kind: "Learner" | "Voting member" | "Join automatically",
+) {
   await visit(page, `${at.clientUrl}/ui/members`);
   await clickThrough(page.getByRole("link", { name: "Add member" }));
   await page.getByLabel("Peer URL").fill(seat.peerUrl);
@@ -137,7 +141,6 @@ async function previewAddition(seat: ClusterMember, at: ClusterMember, kind: "Le
   await page.getByLabel("Client URL").fill(seat.clientUrl);
   await page.getByLabel(new RegExp(`^${kind}`)).check();
   await clickThrough(page.getByRole("button", { name: "Preview" }));
-  return previewed();
 }
 
 /** Starts a process by the very command that the page shows, and waits until the page sees that it runs. */
@@ -179,7 +182,8 @@ test("one member becomes two, and writes pause exactly as the preview predicts",
   expect((await fetch(`${first!.clientUrl}/api/v1/kv/kept`, { method: "PUT", body: "all along" })).ok).toBe(
     true,
   );
-  const shown = await previewAddition(second, first!, "Voting member");
+  await previewAddition(second, first!, "Voting member");
+  const shown = await previewed();
   expect(shown).toEqual({ now: quorum(1), after: quorum(2, 1), refusal: undefined });
   expect(await accepts(first!, 5_000)).toBe(true);
   await clickThrough(page.getByRole("button", { name: "Add voting member" }));
@@ -242,7 +246,8 @@ test("replacing a failed member warns of rejected steps in advance, and says wha
   expect(await accepts(first!, 10_000)).toBe(true);
   let shown!: Previewed;
   await untilAnswered("the death is noticed", async () => {
-    shown = await previewAddition(fourth, first!, "Learner");
+    await previewAddition(fourth, first!, "Learner");
+    shown = await previewed();
     return shown.refusal !== undefined && shown.now.answering === 2;
   });
   expect(shown).toEqual({
@@ -343,11 +348,9 @@ test("leadership is transferred, and members are removed down to one without dat
 test("one command joins a member automatically and promotes it to voter", async () => {
   const [other] = cluster.running;
   const fifth = await cluster.newMember();
-  await previewAddition(fifth, other!, "Learner");
-  const section = page.locator("section", {
-    has: page.getByRole("heading", { name: "Join automatically" }),
-  });
-  runAs(fifth, (await section.locator("pre code").textContent()) ?? "");
+  await previewAddition(fifth, other!, "Join automatically");
+  runAs(fifth, (await page.locator("#live-steps pre code").textContent()) ?? "");
+  await page.getByText("m5 has caught up and was promoted").waitFor();
   await visit(page, `${other!.clientUrl}/ui/members`);
   await page.locator("#live-quorum").filter({ hasText: "2 voting members" }).waitFor();
   await fifth.server!.ready(30_000);

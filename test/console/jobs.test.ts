@@ -152,7 +152,7 @@ job("compare two revisions of a prefix", 4, async () => {
   const changed = await put("/registry/pods/team-0/web-7", pod("web", "web:1.9"));
   await openByPalette("/registry/pods/", "Keys under");
   await click("Compare");
-  await page.getByLabel("From", { exact: true }).fill(String(changed - 1n));
+  await page.getByLabel("From (UTC)").fill(String(changed - 1n));
   await click("Compare");
   await sees("spec.containers[0].image");
   expect(await page.locator("tbody th").allTextContents()).toEqual(["/registry/pods/team-0/web-7"]);

@@ -421,11 +421,13 @@ test("a transaction dry run writes nothing, and its button and commands are equi
   const tried = await send(slip, "/txn", { "if-0-value": "0" });
   expect(tried.text).toMatch(/“Then” branch would run.* True .* Creates the key/);
   expect(revision()).toBe(before);
-  for (const run of [() => send(tried, "/txn/run"), () => runShown(tried, 0), () => runShown(tried, 1)]) {
+  // A form runs only once, so each run needs its own dry run.
+  const press = async () => send(await send(slip, "/txn", { "if-0-value": "0" }), "/txn/run");
+  for (const run of [press, () => runShown(tried, 0), () => runShown(tried, 1)]) {
     await run();
     expect(await below("t/")).toEqual({ "a b": value });
     expect((await send(slip, "/txn", { "if-0-value": "0" })).text).toMatch(
-      /“Else” branch would run.* False : actual value is 1 .* Deletes 1 key/,
+      /“Else” branch would run.* False : actual value is 1 .* Deletes all keys that match .* matches 1 key/,
     );
     await run();
     expect(await below("t/")).toEqual({});
@@ -530,7 +532,8 @@ test("the watch filters, shows differences, and loses nothing in a pause", async
 test("a value saved with automatic rollback can be rolled back from its page", async () => {
   const preview = await send(await visitor.get("/ui/key/edit?k=w/b"), "/key/preview", { value: "risky" });
   await visit(page, server.url + (await send(preview, "/key/save", { "way-back": "on" })).url);
-  expect((await send(preview, "/key/save", { "way-back": "on" })).status).toBe(409);
+  const other = { "way-back": "on", value64: Buffer.from("other").toString("base64url") };
+  expect((await send(preview, "/key/save", other)).status).toBe(409);
   await clickThrough(page.locator("text=Roll back now").first());
   expect(await below("w/")).toEqual({ b: "x" });
 });

@@ -104,7 +104,7 @@ test("an upload replaces a binary value, and a snapshot is taken, with scripts",
     mimeType: "application/x",
     buffer: Buffer.from([0, 255, 13, 10]),
   });
-  await clickThrough(page.locator("text=Review upload").first());
+  await clickThrough(page.locator("text=Review change").first());
   await clickThrough(page.locator("text=Save change").first());
   const { bytes } = await server.ask("GET", `/kv64/${coded("evil/\u202e<script>")}`);
   expect(Buffer.from(bytes).toString("hex")).toBe("00ff0d0a");

@@ -403,7 +403,7 @@ test("export and import round-trip, and a dry run writes nothing", async () => {
     const job = await visitor.ended(await visitor.submit(plan.form("/ui/keys/write")));
     expect(job.text).toContain("1 key was skipped");
     expect([await get("io/a"), await get("io/b"), await get(bytes)]).toEqual(["theirs", "two\n", "\0\xff"]);
-    expect((await visitor.submit(plan.form("/ui/keys/write"))).status).toBe(404);
+    expect((await visitor.submit(plan.form("/ui/keys/write"))).url).toBe(job.url);
     await put("io/a", "1");
   }
   const page = await visitor.get("/ui/keys/import");

@@ -114,7 +114,7 @@ test("in a browser, Local selects its zone, a new label appears without a reload
     await clickThrough(page.getByRole("button", { name: "Local" }));
     await keelson("label", "set", "a-name-of-thirty-two-characters!");
     await says(page, ".strip-cluster", "thirty-two");
-    expect(await page.locator(".times > time").first().innerText()).toBe("UTC+5:30");
+    expect(await page.locator(".line-names > time").first().innerText()).toBe("UTC+5:30");
     await page.locator(".canvas").first().hover();
     await says(page, ".readout", /^\d\d:\d\d:\d\d UTC\+5:30 /);
     await visit(page, `${store.url}/ui/label`);

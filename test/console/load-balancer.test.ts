@@ -2,11 +2,13 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { Auth, KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { sessionKeyKind } from "../../src/state/auth/session-records";
+import { ownerPrefixOf } from "../../src/service/relay";
 import { RestHarness } from "../rest/harness";
 import { GrpcClient } from "../tools/grpc-client";
 import { freePorts } from "../tools/server";
 import { until } from "../tools/until";
 import { enableUsers, loggedIn, passwordOf } from "../tools/users";
+import { pathOf, searchForm } from "./deleting";
 import { TestBrowser } from "./browser";
 import { signedIn, signIn } from "./signing-in";
 import type { Visited, Visitor } from "./visitor";
@@ -17,14 +19,12 @@ const stopped = new Set<RestHarness>();
 let proxy: Bun.Server<undefined>;
 let origin: string;
 let turn = 0;
-/** The member that got the last POST, and the cookies of the last request. */
-let posted: RestHarness;
+/** The cookies of the last request. */
 let lastCookie = "";
 
 async function pass(request: Request): Promise<Response> {
   const running = members.filter((member) => !stopped.has(member));
   const member = running[turn++ % running.length]!;
-  if (request.method === "POST") posted = member;
   lastCookie = request.headers.get("cookie") ?? "";
   const { pathname, search } = new URL(request.url);
   const headers = new Headers(request.headers);
@@ -40,6 +40,9 @@ async function pass(request: Request): Promise<Response> {
     decompress: false,
   });
 }
+
+/** The member that has the item with this id. */
+const ownerOf = (id: string) => members.find(({ server }) => id.startsWith(ownerPrefixOf(server.member.id)))!;
 
 async function asRoot(
   work: (client: GrpcClient, login: { metadata: { token: string } }) => Promise<unknown>,
@@ -145,7 +148,7 @@ test("jobs and previews do not depend on the member, and a snapshot does not con
 
   const upload = (await root.get("/ui/restore?source=file")).form("/ui/restore/upload");
   const opening = await root.submit(upload, { file: { name: "backup.db", bytes } });
-  const owner = posted;
+  const owner = ownerOf(opening.url.split("/")[3]!);
   const preview = /^\/ui\/restore\/\w+/.exec(opening.url)![0];
   const listed = (await (await fetch(`${owner.url}/api/v1/jobs`, { headers })).json()) as {
     jobs: { id: string }[];
@@ -172,12 +175,12 @@ test("an undelete, and the form of a failed search, do not depend on the member"
     await client.call(KV.method.put, { key: Buffer.from("gone"), value: Buffer.from("back again") }, login);
     await client.call(KV.method.deleteRange, { key: Buffer.from("gone") }, login);
   });
-  const form = (await root.get("/ui/restore?source=deletion")).form("/ui/restore/find");
+  const form = searchForm(await root.get("/ui/restore?source=deletion"));
   const search = async (name: string) => {
     const { links } = await root.ended(await root.submit(form, { kind: "key", name, since: "7d" }));
     return everywhere(
       root,
-      links.find((link) => link.endsWith("/undelete"))!,
+      links.find((link) => link.includes("/undelete?"))!,
     );
   };
   for (const failed of await search("never"))
@@ -187,7 +190,7 @@ test("an undelete, and the form of a failed search, do not depend on the member"
     });
   for (const [at, preview] of (await search("gone")).entries()) {
     turn = at;
-    const { text } = await root.ended(await root.submit(preview.form(preview.url)));
+    const { text } = await root.ended(await root.submit(preview.form(pathOf(preview))));
     expect(text).toContain(at === 0 ? "1 key recreated" : "0 keys recreated");
   }
   expect((await root.get("/ui/key?k=gone")).text).toContain("back again");
@@ -225,10 +228,22 @@ test("a page does not reload when its updates come from another member", async (
   }
 });
 
+test("a form that is sent to each member runs once, and its preview can be reloaded at each", async () => {
+  const root = await signedIn(origin, "root");
+  const review = await root.submit((await root.get("/ui/txn")).form("/ui/txn"), { "success-0-key": "once" });
+  for (const _ of members) expect((await root.get(review.url)).title).toBe("Run the transaction?");
+  const results = await Promise.all(members.map(() => root.submit(review.form("/ui/txn/run"))));
+  expect(new Set(results.map(({ url }) => url)).size).toBe(1);
+  await asRoot(async (client, login) => {
+    const { kvs } = await client.call(KV.method.range, { key: Buffer.from("once") }, login);
+    expect(kvs[0]!.version).toBe(1n);
+  });
+});
+
 test("a session survives the restart of a member; what was lost with that member is reported", async () => {
   const root = await signedIn(origin, "root");
   const done = await root.submit((await root.get("/ui/roles")).form("/ui/roles"), { name: "third" });
-  const actor = posted;
+  const actor = ownerOf(done.url.split("done=")[1]!);
   const job = `/ui/jobs/${actor.server.member.id.toString(16).padStart(16, "0")}-a-1`;
   stopped.add(actor);
   await actor.stop();

@@ -114,5 +114,5 @@ test("the member that serves the page links to another one, and stays out after 
   await waitsWith(first, "was removed by an operator");
   await cluster.voters([second, third]);
   const progress = await new Visitor(second.clientUrl).get(`/ui/members/progress?remove=${first.name}`);
-  expect(progress.text).toContain(`${first.name} was removed, and stays out`);
+  expect(progress.text).toContain(`${first.name} was removed, and cannot rejoin`);
 });

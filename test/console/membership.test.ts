@@ -33,6 +33,7 @@ for (const scripts of [true, false]) {
     await clickThrough(page.getByRole("button", { name: "Preview" }));
     await says(page, ".problem", "Invalid URL “nonsense”");
     await page.getByLabel("Peer URL").fill(added.peerUrl);
+    await page.getByLabel("Name").fill("n4");
     await clickThrough(page.getByRole("button", { name: "Preview" }));
     // Members that have just restarted must be connected for five seconds first.
     await reloadUntil(page.locator(".quorum", { hasText: "1 of 3", hasNotText: "would reject" }));

@@ -1,6 +1,5 @@
 /** What the command palette and the menu offer to root and to a limited user. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { topics } from "../../src/console/manual";
 import { places } from "../../src/console/search/places";
 import { Permission_Type } from "../../src/proto/gen/etcd/auth_pb";
 import { RestHarness } from "../rest/harness";
@@ -73,15 +72,6 @@ test.each([
   expect((await reader.get(href!)).title).toBe(title);
 });
 
-test.each([
-  ["moving", "migration"],
-  ["does-not-start", "errors"],
-  ["diagnosis", "troubleshooting"],
-  ["alarms", "space"],
-])("the former manual page %s redirects to %s", async (former, name) => {
-  expect((await reader.get(`/ui/help/${former}`)).url).toBe(`/ui/help/${name}`);
-});
-
 test("a limited user is offered only what they may use", async () => {
   const all = await offered(reader, "");
   const texts = all.map(({ text }) => text);
@@ -114,14 +104,6 @@ test("menu entries lead to the first permitted tab", async () => {
   expect((await linksIn(reader, "rail")).slice(8)).toEqual(["moments", "rollbacks", "help", "account"]);
 });
 
-test("the URL of a renamed manual page redirects, with its query", async () => {
-  const topic = topics[0]!;
-  const { formerNames = [] } = topic;
-  Object.assign(topic, { formerNames: [...formerNames, "former"] });
-  try {
-    expect((await root.get("/ui/help/former?a=$1")).url).toBe(`/ui/help/${topic.name}?a=$1`);
-  } finally {
-    Object.assign(topic, { formerNames });
-  }
-  expect((await root.get("/ui/help/former")).status).toBe(404);
+test("an unknown manual page is not found", async () => {
+  expect((await root.get("/ui/help/unknown")).status).toBe(404);
 });

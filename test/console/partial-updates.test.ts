@@ -107,7 +107,12 @@ test.each(failures)(
     await page.fill("#password", "secret");
     await page.fill("#name", "alice");
     await says(page, ".command code", "alice");
-    expect([...new URLSearchParams(posted.at(-1)).keys()]).toEqual(["form-token", "name"]);
+    expect([...new URLSearchParams(posted.at(-1)).keys()]).toEqual([
+      "form-token",
+      "form-id",
+      "form-action",
+      "name",
+    ]);
     expect(posted.join()).not.toContain("secret");
     await failing("/ui/users/add/command", fail, () => page.fill("#name", "bob"));
     await page.locator(".command code").waitFor({ state: "detached" });
@@ -187,7 +192,7 @@ test("a list under the pointer is updated only after the pointer has left", asyn
   await says(page, "#keys", "hovered/b");
 });
 
-test("when the session is no longer valid, a watch opens the sign-in page and other pages are marked stale", async () => {
+test("when the session is no longer valid, a watch and other pages say so", async () => {
   const other = await browser.page([server.url]);
   await visit(other, `${server.url}/ui/members`);
   await open("/watch?prefix=private/");
@@ -199,7 +204,6 @@ test("when the session is no longer valid, a watch opens the sign-in page and ot
   await enableUsers(client, {});
   client.close();
   enabled.resolve();
-  await says(page, "h1", "Sign in");
-  await other.locator("#stale").waitFor();
+  for (const one of [page, other]) await says(one, "#stale", "Your session has ended.");
   await other.context().close();
 });

@@ -18,7 +18,7 @@ beforeAll(async () => {
 });
 afterAll(() => store.stop());
 
-const submit = async (query: string, changes: Record<string, string>, action = "set") =>
+const submit = async (query: string, changes: Record<string, string | undefined>, action = "set") =>
   visitor.submit((await visitor.get(`/ui/space/quota${query}`)).form(`/ui/space/quota/${action}`), changes);
 const limitsOf = (kind: "prefix" | "user", name: string) =>
   store.server.member.state.quotas.get({ kind, name })?.limits;
@@ -33,8 +33,10 @@ test("the form creates, changes and removes a quota, and marks an invalid field"
   expect((await submit("?prefix=f/", { keys: "" })).text).toContain("0 B of 500 MB");
   expect(limitsOf("prefix", "f/")).toEqual({ bytes: 5e8, warnOnly: true });
   await submit("", { name: "f/", keys: "4" });
+  expect(limitsOf("prefix", "f/")).toEqual({ bytes: 5e8, keys: 4, warnOnly: true });
+  await submit("?prefix=f/", { warnOnly: undefined });
   expect(limitsOf("prefix", "f/")).toEqual({ bytes: 5e8, keys: 4 });
-  expect((await visitor.get("/ui/script")).commands.join()).toContain("--keys 4 --warn-only=false");
+  expect((await visitor.get("/ui/script")).commands.join()).toMatch(/--keys 4 .*--warn-only=false/);
   await submit("?prefix=f/", {}, "remove");
   expect(limitsOf("prefix", "f/")).toBeUndefined();
   await submit("?prefix64=_wA", { keys: "1" });

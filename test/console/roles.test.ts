@@ -200,7 +200,8 @@ test("the audit log records user, address, action and result for every API, also
     'refusal|anonymous||Auth/UserAdd|name="eve"|refused',
     "refusal|user|reader|GET /api/v1/kv/x||refused",
     "login|admin token|root|Admin token||ok",
-    'change|admin token|root|POST /api/v1/maintenance/compact|{"revision":"2"}|ok',
+    'change|admin token|root|POST /api/v1/maintenance/compact|{"revision":"2"}|started',
+    "change|admin token|root|Job/compact|revision=2|ok",
     "login|admin token|root|Console sign-in||ok",
     "change|admin token|root|POST /ui/roles|Role <b> added|ok",
   ]);
@@ -281,8 +282,7 @@ test("without a quorum, a visitor without credentials learns only that no leader
   for (const path of ["/ui/", "/ui/members", "/ui/doctor"]) {
     const { html } = await visitor.get(path);
     expect(html.replace(/(?:<[^>]*>)+/g, "|")).toBe(
-      "|Sign in · Keelson|Skip to content|Keelson|Stale since |. The server is not responding. Updates resume " +
-        "automatically when it is reachable.|Reload|Sign in|This member cannot reach a leader|Sign in to see what " +
+      "|Sign in · Keelson|Skip to content|Keelson|Sign in|This member cannot reach a leader|Sign in to see what " +
         "is known and what to do.|User|Leave empty to sign in with the admin token.|Password|Sign in|",
     );
   }

@@ -21,7 +21,6 @@ import { type Visited, Visitor } from "./visitor";
 const withoutCommand = [
   "/key/new",
   "/key/value",
-  "/keys/copy",
   "/keys/rename",
   "/keys/selected",
   "/keys/stamp",
@@ -121,10 +120,14 @@ async function fill(): Promise<string[]> {
   await rest("POST", "/roles", { name: "readers" });
   await rest("POST", "/users", { name: "ada", noPassword: true, roles: ["readers"] });
   await rest("POST", "/users", { name: "root", password: passwordOf("root"), roles: ["root"] });
+  const learner = await rest("POST", "/members", {
+    peerUrls: [`https://127.0.0.1:${(await freePorts(1))[0]}`],
+    learner: true,
+  });
   await open("/users/enable");
   await rest("POST", "/auth/enable");
   await submit("/login", "/login", { user: "root", token: passwordOf("root") });
-  const member = `/members/${secure.server.member.id.toString(16).padStart(16, "0")}`;
+  const member = `/members/${at(learner, "id")}`;
   return [
     ...["promote", "remove", "lead", "replace"].map((verb) => `${member}/${verb}`),
     "/members/add?url=http://10.0.0.4:2380",
@@ -196,7 +199,9 @@ test("the crawl reaches every page", async () => {
   const start = await fill();
   await submit("/label", "/label", { name: "staging" });
   await submit("/protected", "/protected/add", { prefix: "system/" });
-  await submit(await submit("/key/edit?k=app/a", "/key/preview", { value: "it's 5" }), "/key/save");
+  await submit(await submit("/key/edit?k=app/a", "/key/preview", { value: "it's 5" }), "/key/save", {
+    "way-back": undefined,
+  });
   await submit(
     await submit("/txn", "/txn", { "success-0-key": "app/z", "success-0-value": "1" }),
     "/txn/run",
@@ -205,8 +210,13 @@ test("the crawl reaches every page", async () => {
   await root.ended(await submit(copy, "/keys/write"));
   kept(await root.ended(await submit("/backups", "/backups/verify")));
   const links = await crawl(root, ["/", ...start]);
-  for (const path of ["scale?size=3", "pause", "resume", "add?name=m1", "cancel?name=m1", "progress?add=m0"])
-    kept(await new Visitor(managed.url).get(`/ui/members/${path}`));
+  const operator = new Visitor(managed.url);
+  const preview = async (path: string) => kept(await operator.get(`/ui/members/${path}`));
+  for (const path of ["scale?size=3", "progress?add=m0"]) await preview(path);
+  // The previews after these are offered only once these changes are made.
+  for (const path of ["add?name=m1", "pause"])
+    await operator.submit((await preview(path)).form(`/ui/members/${path.split("?")[0]}`));
+  for (const path of ["cancel?name=m1", "resume"]) await preview(path);
   const reached = new Set([...seen, ...links.map((url) => ({ url }))].map(routeOf));
   expect(pages.map(({ path }) => path).filter((path) => !reached.has(path))).toEqual([]);
 });

@@ -10,13 +10,22 @@ import { setSchedule, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir, startKeelson } from "../tools/server";
 import { accessFindings, TestBrowser } from "./browser";
-import { compactAll, loseNamespace, putObject, remove, takeAddress } from "./deleting";
+import {
+  compactAll,
+  findPath,
+  isSearch,
+  loseNamespace,
+  pathOf,
+  putObject,
+  remove,
+  searchForm,
+  takeAddress,
+} from "./deleting";
 import { clickThrough, visit } from "./navigation";
 import { follow, send } from "./signing-in";
 import { type Visited, Visitor } from "./visitor";
 
 const listPath = "/ui/restore?source=deletion";
-const findPath = "/ui/restore/find";
 let browser: TestBrowser;
 let member: RestHarness;
 let api: RestoreClient;
@@ -34,20 +43,21 @@ afterEach(async () => {
 });
 
 const list = () => visitor.get(`${listPath}&wait`);
-const rowsOf = ({ forms }: Visited) => forms.filter(({ action }) => action === findPath).slice(1);
-const fieldsOf = (page: Visited) => Object.fromEntries(page.form(findPath).fields);
+const rowsOf = (page: Visited) => page.forms.filter((form) => form.action === findPath && !isSearch(form));
+const fieldsOf = (page: Visited) => Object.fromEntries(searchForm(page).fields);
 
 /** Waits for the search, and follows the link to its preview or its failure. */
 async function afterSearch(started: Visited): Promise<Visited> {
   if (started.status !== 200) return started;
-  return visitor.get((await visitor.ended(started)).links.find((link) => link.endsWith("/undelete"))!);
+  return visitor.get((await visitor.ended(started)).links.find((link) => link.includes("/undelete?"))!);
 }
 
 async function search(fields: Record<string, string>, from?: Visited): Promise<Visited> {
-  return afterSearch(await visitor.submit((from ?? (await list())).form(findPath), fields));
+  return afterSearch(await visitor.submit(searchForm(from ?? (await list())), fields));
 }
 
-const confirm = async (preview: Visited) => visitor.ended(await visitor.submit(preview.form(preview.url)));
+const confirm = async (preview: Visited) =>
+  visitor.ended(await visitor.submit(preview.form(pathOf(preview))));
 
 async function scheduleBackups(more = {}): Promise<string> {
   const folder = scratchDir("backups");
@@ -90,7 +100,8 @@ test("a namespace is undeleted from the list of recent deletions", async () => {
   expect(await page.innerText("main")).toMatch(/Skipped 1 key:\s+\/registry\/services\/specs\/shop\/web/);
   expect(Object.keys(await api.values("/registry/"))).toHaveLength(4);
   await follow(page, "Preview again");
-  expect(await page.getByRole("button", { name: "Recreate 0 keys" }).isDisabled()).toBe(true);
+  expect(await page.innerText("main")).toContain("There is nothing to recreate");
+  expect(await page.getByRole("button", { name: "Recreate" }).count()).toBe(0);
   expect(browser.incidents.found).toEqual([]);
   await page.context().close();
 });
@@ -182,11 +193,14 @@ test("a binary key is undeleted from its row, and stays in the form if its searc
   const key = Buffer.from([0xff, 0, 10]).toString("base64url");
   await api.ok("PUT", `/kv64/${key}`, "value");
   await api.ok("DELETE", `/kv64/${key}`);
-  const [row] = rowsOf(await list());
+  const [[row], [inOtherTab]] = [rowsOf(await list()), rowsOf(await list())];
   await confirm(await afterSearch(await visitor.submit(row!)));
   expect(await (await api.send("GET", `/kv64/${key}`)).text()).toBe("value");
   await compactAll(api);
-  expect(fieldsOf(await afterSearch(await visitor.submit(row!)))).toMatchObject({ kind: "key", name64: key });
+  expect(fieldsOf(await afterSearch(await visitor.submit(inOtherTab!)))).toMatchObject({
+    kind: "key",
+    name64: key,
+  });
 });
 
 test("an encrypted namespace asks for a time, in its row and after a search", async () => {
@@ -228,7 +242,9 @@ test("a failed search returns the form with its input, and names fields instead 
   ];
   for (const [fields, reason] of cases) {
     const page = await search(fields);
-    expect([page.status, page.html]).toEqual([422, expect.stringMatching(reason)]);
+    // What a service refuses has the status of its problem.
+    const status = "at" in fields || "identity" in fields ? 400 : 422;
+    expect([page.status, page.html]).toEqual([status, expect.stringMatching(reason)]);
     expect(fieldsOf(page)).toMatchObject({ ...fields, identity: "" });
   }
   expect((await search({ name: " twice ", "api-prefix": "/registry" })).title).toStartWith(
@@ -276,13 +292,13 @@ test("the preview of a deletion leads only to its own page", async () => {
   const start = await visitor.get("/ui/restore");
   expect([start.text, start.links]).toEqual([
     expect.stringContaining("Undelete key gone"),
-    expect.arrayContaining([`${path}/undelete`]),
+    expect.arrayContaining([expect.stringContaining(`${path}/undelete?`)]),
   ]);
   expect((await visitor.get(path)).title).toBe("Preview: undelete key gone");
   for (const page of ["/copy?newer=delete", "/replace", "/key?k=gone", "/value?k=gone"])
     expect((await visitor.get(path + page)).text).toContain("only the keys of a deletion");
   const other = (await api.open({ at: "2" })).replace("/previews", "/ui/restore");
-  expect((await visitor.get(`${other}/undelete`)).url).toBe(other);
+  expect(pathOf(await visitor.get(`${other}/undelete`))).toBe(other);
 });
 
 test("a standby writes nothing, and shows a command that writes to its source", async () => {
@@ -298,7 +314,7 @@ test("a standby writes nothing, and shows a command that writes to its source", 
     expect(preview.commands).toEqual([
       `keelson undelete --namespace shop --to-revision 6 --into ${member.url} --endpoints ${standby.url}`,
     ]);
-    expect(preview.forms.map(({ action }) => action)).not.toContain(preview.url);
+    expect(preview.forms.map(({ action }) => action)).not.toContain(pathOf(preview));
     expect((await visitor.submit(row!, {}, preview.url)).text).toContain("read-only standby");
     expect(await api.values("/registry/")).toEqual({});
     expect((await shell(`${preview.commands[0]!} --yes`)).code).toBe(0);

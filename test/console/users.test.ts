@@ -216,6 +216,7 @@ test.each([true, false])(
 
     const folder = scratchDir("backups");
     await open("/backups/schedule");
+    await page.selectOption("#timing", "Custom");
     await page.fill("#when", "30 2 * * *");
     await typeAndRun(() => page.fill("#to", folder), `--to ${folder}`);
     expect(await backupStatus(url)).toMatchObject({ schedule: { when: "30 2 * * *", to: [folder] } });

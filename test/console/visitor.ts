@@ -9,6 +9,8 @@ interface SentFile {
 interface Sent {
   readonly method: string;
   readonly body?: FormData | URLSearchParams;
+  /** The page that sends it. */
+  readonly from?: string | undefined;
 }
 
 /** A form of a page, with what its fields hold. */
@@ -17,6 +19,8 @@ interface FoundForm {
   readonly method: string;
   readonly multipart: boolean;
   readonly fields: readonly (readonly [name: string, value: string])[];
+  /** The path and query of its page. */
+  readonly page?: string;
 }
 
 const named: Readonly<Record<string, string>> = { lt: "<", gt: ">", amp: "&", quot: '"', "#39": "'" };
@@ -31,7 +35,7 @@ function attribute(tag: string, name: string): string | undefined {
 }
 
 /** The forms of a page. Boxes and radio buttons count when they are ticked, buttons when they are pressed. */
-function formsOf(html: string): FoundForm[] {
+function formsOf(html: string, page: string): FoundForm[] {
   return [...html.matchAll(/<form\b[^>]*>[\s\S]*?<\/form>/g)].map(([text]) => {
     const open = /^<form\b[^>]*>/.exec(text)![0];
     const fields: [string, string][] = [];
@@ -58,6 +62,7 @@ function formsOf(html: string): FoundForm[] {
       method: attribute(open, "method") ?? "get",
       multipart: attribute(open, "enctype") === "multipart/form-data",
       fields,
+      page,
     };
   });
 }
@@ -92,7 +97,7 @@ export class Visited {
     return [...this.html.matchAll(/<a\b[^>]*?\shref="([^"]*)"/g)].map(([, href]) => unescaped(href!));
   }
   get forms(): FoundForm[] {
-    return formsOf(this.html);
+    return formsOf(this.html, this.url);
   }
 
   /** The one form that is sent to this path. */
@@ -152,12 +157,12 @@ export class Visitor {
         if (typeof value === "string") data.append(name, line(value));
         else data.append(name, new File([Buffer.from(value.bytes)], value.name));
       }
-      return this.#send(action, { method: "POST", body: data });
+      return this.#send(action, { method: "POST", body: data, from: form.page });
     }
     const data = new URLSearchParams();
     for (const [name, value] of fields) if (typeof value === "string") data.append(name, line(value));
     if (form.method === "get") return this.#send(`${action}?${data}`, { method: "GET" });
-    return this.#send(action, { method: "POST", body: data });
+    return this.#send(action, { method: "POST", body: data, from: form.page });
   }
 
   /** Resolves when the headers have arrived, so the member has admitted the request. */
@@ -168,6 +173,7 @@ export class Visitor {
   #fetch(path: string, init: Sent, more: Readonly<Record<string, string>> = {}): Promise<Response> {
     const headers: Record<string, string> = { accept: "text/html", "sec-fetch-site": "same-origin", ...more };
     if (init.method === "POST") headers["origin"] = this.base;
+    if (init.from !== undefined) headers["referer"] = new URL(init.from, this.base).href;
     const cookies = [...this.#cookies].map(([name, value]) => `${name}=${value}`).join("; ");
     if (cookies !== "") headers["cookie"] = cookies;
     return fetch(new URL(path, this.base), { ...init, headers, redirect: "manual", tls: this.tls });
@@ -183,7 +189,7 @@ export class Visitor {
     const location = response.headers.get("location");
     if (location !== null && response.status >= 300 && response.status < 400) {
       await response.arrayBuffer();
-      return this.get(location);
+      return this.#send(location, { method: "GET", from: init.from });
     }
     return new Visited(path, response.status, response.headers, new Uint8Array(await response.arrayBuffer()));
   }

@@ -170,7 +170,8 @@ test("backups are scheduled with a retention, one replaces the store, and they a
   await put("saved", "backed up");
   await open("/backups/schedule");
   await page.getByLabel("Destinations").fill(scratchDir("backups"));
-  expect(await send(page, "Test and save", { Schedule: "@yearly", Retention: "last=2" })).toContain("last 2");
+  const fields = { Schedule: "Custom", "Custom schedule": "@yearly", Latest: "2" };
+  expect(await send(page, "Test and save", fields)).toContain("last 2");
   await untilBackedUp(origin);
   await put("saved", "mistake");
   await open("/backups/list");

@@ -9,6 +9,7 @@ import * as origin from "../../src/service/backups/origin";
 import { Runner } from "../../src/backup/runner";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { storedSchedule } from "../../src/state/backup-records";
+import { agreedSetupKind } from "../../src/state/setup";
 import { loadCommand } from "../../src/command/commands";
 import { runCaptured } from "../../src/command/framework/test-support";
 import { etcdFixture } from "../fixtures/etcd/fixtures";
@@ -67,11 +68,14 @@ afterEach(stop);
 
 test("a forgotten off does not stop production's backups, and a test cluster with off writes none", async () => {
   await start("production", off);
-  await until("the flag is applied", () => stored() !== undefined);
+  await until(
+    "the flag is applied",
+    () => member.server.member.state.namedRecords.count(agreedSetupKind) > 0,
+  );
   await schedule("backups");
   await start("production", off);
   await backUp();
-  await untilCondition(member.url, "backup-flags", "off is overridden");
+  await untilCondition(member.url, "backup-flags", "differs from the backup flags: the backup schedule");
   await stop();
   const files = readdirSync(path("backups"));
   cpSync(path("production"), path("copy"), { recursive: true });

@@ -87,7 +87,7 @@ test.each([
 test("the built-in conditions are documented, and the same in the status, doctor and the metrics", async () => {
   planted = undefined;
   await until("no condition changes between the requests", async () => {
-    const listed = worstOutcomes((await overviewOf()).conditions!);
+    const listed = worstOutcomes((await overviewOf()).conditions);
     expect(listed.filter(({ name }) => !(name in conditionTable))).toEqual([]);
     const findings = examineCluster({ overview: await overviewOf("?machines=true") });
     const metrics = (await Promise.all(members.map((_, member) => get(member, "/metrics")))).join();
@@ -99,11 +99,11 @@ test("the built-in conditions are documented, and the same in the status, doctor
   });
 });
 
-test("the conditions of availability stay out of what the rules and commands of release 0.5.0 read", async () => {
+test("the conditions of availability have their own metric, and are not in the overview", async () => {
   const verifiedQuorum = 'keelson_availability_condition{name="quorum",state="verified"} 1';
   await until("the quorum is verified", async () => (await get(0, "/metrics")).includes(verifiedQuorum));
   expect(await get(0, "/metrics")).not.toContain('keelson_condition{name="quorum"');
-  expect((await overviewOf()).conditions!.map(({ name }) => name)).not.toContain("quorum");
+  expect((await overviewOf()).conditions.map(({ name }) => name)).not.toContain("quorum");
 });
 
 test("safe-to-stop has the members check again whether they could restart", async () => {

@@ -69,8 +69,11 @@ describe("a single local member", () => {
     // The worst come first, and the passes share one line.
     expect(out.match(/^\S+/gm)!.join(" ")).toMatch(/^(?:fail )+(?:warn )+info (?:\? )+ok \d+$/);
     expect(out).toMatch(/^info +quorum[^]*^ok +\d\d checks passed/m);
-    expect(page.html).toMatch(/Failed[^]*<details[^>]*>[^]*?\d\d checks passed/);
-    expect(page.html.split("checks passed")[0]).not.toContain("Passed");
+    // The console rates a check as Overview does, also where doctor's exit code is stricter.
+    for (const { text } of [page, await new Visitor(member.url).get("/ui/")])
+      expect(text).toContain("Disk Warning");
+    expect(page.html).toMatch(/Warning[^]*<details[^>]*>[^]*?\d\d checks passed/);
+    expect(page.html.split("checks passed")[0]).not.toContain("Verified");
     // Warnings about latency come and go with the load of the machine.
     const lasting = findings.filter(
       ({ check, text }) => check !== "speed" && !text.includes("fsync latency"),

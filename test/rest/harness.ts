@@ -138,7 +138,7 @@ export class RestHarness {
     const server = await (options.managed === undefined
       ? startServer(options, log, { fatal, removed() {} })
       : startManaged(options, options.managed, log, fatal));
-    // Until the feature level is raised, newer features are disabled. For example, writes do not record their writer.
+    // Until the feature level is raised, the newest features are disabled.
     if (server.member.state.cluster.members().length === 1) {
       await server.member.reachesLevel(newestLevel);
       // The wait lasts a commit interval, so tests without a quota skip it.

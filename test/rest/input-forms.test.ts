@@ -242,7 +242,7 @@ test("a time window is accepted in any form, but only if it is one of the record
   expect((await store.ask("GET", "/activity?window=2d")).status).toBe(400);
 });
 
-test("a future revision in compactAt is rejected with etcd's error, as in 0.2.0", async () => {
+test("a future revision in compactAt is rejected with etcd's error", async () => {
   const { json } = await store.ask("GET", "/space?compactAt=999999");
   expect(at(json, "etcd", "message")).toBe("etcdserver: mvcc: required revision is a future revision");
 });

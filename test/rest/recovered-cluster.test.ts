@@ -3,12 +3,15 @@ import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { thisMember } from "../../src/api/caller";
+import { Catalog } from "../../src/backup/catalog";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { FolderStore } from "../../src/destination/folder-store";
 import { RecordService } from "../../src/service/records";
 import { backupScheduleKind, scheduleName } from "../../src/state/backup-records";
-import { momentBetween, untilBackedUp } from "../tools/backups";
+import { backupStatus, momentBetween, seriesIn, setSchedule, untilBackedUp } from "../tools/backups";
 import { RestoreClient } from "../tools/restores";
 import { scratchDir } from "../tools/server";
+import { runCommand } from "./commands";
 import { RestHarness } from "./harness";
 
 async function withMember<Result>(
@@ -41,6 +44,74 @@ test("the restored state is not taken for that of a time between the backup and 
     await expect(api.ok("POST", "/previews", { at: before })).rejects.toThrow("was restored");
     expect(await (await api.send("GET", `/kv/key?time=${after}`)).text()).toBe("restored");
   });
+});
+
+test.each(["off", "destination", "recipient"])(
+  "a recovered cluster follows a new %s in its flags from the start, although a command had overridden the old flags",
+  async (change) => {
+    const folder = scratchDir("recovered-flags");
+    const [keyFile, to, other] = [join(folder, "key"), join(folder, "backups"), join(folder, "other")];
+    const [first, { recipient, text }, next] = [generateIdentity(), generateIdentity(), generateIdentity()];
+    writeFileSync(keyFile, text, { mode: 0o600 });
+    const flagsFor = (destination: string, key: string) => [
+      "--backup-schedule=@yearly",
+      `--backup-to=${destination}`,
+      "--backup-log-interval=1s",
+      `--backup-recipient=${key}`,
+    ];
+    await withMember(flagsFor(to, first.recipient), async (api) => {
+      await api.ok("PUT", "/backups/schedule", {
+        when: "@yearly",
+        to: [to],
+        keep: "9",
+        recipients: [recipient],
+      });
+      await api.run("/backups");
+    });
+    const [original] = seriesIn(to);
+    const flags = {
+      off: ["--backup-schedule=off"],
+      destination: flagsFor(other, recipient),
+      recipient: flagsFor(to, next.recipient),
+    }[change]!;
+    const member = await RestHarness.start([
+      ...flags,
+      `--restore-from=${to}`,
+      `--restore-identity-file=${keyFile}`,
+    ]);
+    try {
+      // This waits for the flags, and fails without a schedule.
+      const { code } = await runCommand(member.url, ["backup", "now"]);
+      expect((await backupStatus(member.url)).schedule?.to).toEqual(
+        { off: undefined, destination: [other], recipient: [to] }[change],
+      );
+      expect(code).toBe(change === "off" ? 1 : 0);
+    } finally {
+      await member.stop();
+    }
+    const store = new FolderStore(to);
+    const { backups } = await new Catalog(store).contents().finally(() => store.close());
+    const added = backups.filter(({ series }) => series !== original);
+    expect(new Set(added.map(({ encryption }) => encryption?.recipients.join()))).toEqual(
+      new Set(change === "recipient" ? [next.recipient] : []),
+    );
+  },
+);
+
+test("a recovered cluster obeys off in a setup file that the original had overridden", async () => {
+  const folder = scratchDir("recovered-off");
+  const [file, to] = [join(folder, "apply.yaml"), join(folder, "backups")];
+  writeFileSync(file, JSON.stringify({ backup: { schedule: "off" } }));
+  const original = await RestHarness.start([`--apply-file=${file}`]);
+  try {
+    await setSchedule(original.url, { when: "@yearly", to: [to], logInterval: "1s" });
+    await untilBackedUp(original.url);
+  } finally {
+    await original.stop();
+  }
+  const recovered = await RestHarness.start([`--apply-file=${file}`, `--restore-from=${to}`]);
+  const { code } = await runCommand(recovered.url, ["backup", "now"]).finally(() => recovered.stop());
+  expect([code, seriesIn(to).length]).toEqual([1, 1]);
 });
 
 test.each([
@@ -77,7 +148,9 @@ test.each([
         to: [to],
         recipients: [current.recipient],
       });
-      expect(JSON.stringify(member.conditions.list())).toContain("setup file are not in effect");
+      expect(JSON.stringify(member.conditions.list())).toContain(
+        "differs from the setup file: the backup recipients",
+      );
       if (release === "0.5.0") {
         const { value, version } = member.state.namedRecords.get(backupScheduleKind, scheduleName)!;
         const older = {

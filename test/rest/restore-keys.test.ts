@@ -218,13 +218,13 @@ test("the console's history recreates a key with its lease, or warns that the le
   await put("a", "1", lease);
   const path = `/ui/key/restore?k=${prefix}a&rev=${store.server.member.state.revision}`;
   await remove("a");
-  const preview = await visitor.get(path);
+  const [preview, inOtherTab] = [await visitor.get(path), await visitor.get(path)];
   await visitor.submit(preview.form("/ui/key/save"));
   expect(await contents()).toEqual({ a: `1 ${lease}` });
   expect(preview.text).not.toContain("will not expire");
   await revoke(lease);
   expect((await visitor.get(path)).text).toContain("will not expire");
-  expect((await visitor.submit(preview.form("/ui/key/save"))).text).toContain("will not expire");
+  expect((await visitor.submit(inOtherTab.form("/ui/key/save"))).text).toContain("will not expire");
   expect(await contents()).toEqual({ a: "1" });
   expect((await visitor.get(path)).text).toContain("keeps its current expiry");
 });

@@ -78,8 +78,10 @@ test("a client cannot send, import or copy such a value", async () => {
   expect(await run("import keys.env --yes", 1)).toContain("too large");
   const visitor = new Visitor(server.url);
   const form = (await visitor.get("/ui/key/new")).form("/ui/key/preview");
-  const preview = await visitor.submit(form, { key: "new", value });
-  expect((await visitor.submit(preview.form("/ui/key/save"))).status).toBe(413);
+  expect((await visitor.submit(form, { key: "new", value })).text).toContain("too large");
+  const preview = await visitor.submit(form, { key: "new", value: "small" });
+  const value64 = Buffer.from(value).toString("base64url");
+  expect((await visitor.submit(preview.form("/ui/key/save"), { value64 })).status).toBe(413);
   expect((await visitor.submit(preview.form("/ui/key/save"), { rev: revision })).status).toBeGreaterThan(399);
   expect((await ask("GET", "/kv/new")).status).toBe(404);
 });

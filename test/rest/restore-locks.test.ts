@@ -158,7 +158,7 @@ test("beside a member of 0.8.0, the store is replaced only if no lock would chan
   const cluster = await startCluster({
     size: 2,
     kind: "keelson",
-    firstStart: ({ name }) => (name === "m1" ? { executable: ensureReleased("0.8.0") } : {}),
+    firstStart: ({ name }) => (name === "m1" ? { executable: ensureReleased() } : {}),
   });
   await using _ = { [Symbol.asyncDispose]: () => cluster.kill() };
   const clients = cluster.members.map(({ clientUrl }) => new RestoreClient(clientUrl));

@@ -66,7 +66,7 @@ test("a frozen source is not called corrupt", async () => {
   using source = new Store("--from", { endpoints: [member.url] }, new AbortController().signal);
   await source.freeze(true);
   await until("the event is listed", async () =>
-    /recent-events[^]*Frozen by a migration/.test(await get("/ui/")),
+    /live-events[^]*Frozen by a migration/.test(await get("/ui/")),
   );
   const frozen = await status();
   expect(frozen.overview.verdict).toMatchObject({ kind: "read-only", cause: "frozen" });

@@ -178,7 +178,7 @@ test("a member that lacks the operations is reported as too old", async () => {
   for (const words of [[], ["app/a"]])
     expect(await runCommand(older.url.origin, ["undelete", ...words])).toMatchObject({
       code: 1,
-      error: expect.stringContaining("requires Keelson 0.8.0 or later"),
+      error: expect.stringContaining("it may be etcd or an older Keelson release"),
     });
 });
 

@@ -6,7 +6,7 @@ import { accessFindings, colorRules, type TestBrowser } from "../console/browser
 import { routeOf } from "./coverage";
 
 const themes = ["light", "dark"] as const;
-const widths = [1_440, 390] as const;
+const widths = [1_280, 390] as const;
 /** Longer pages are cut: what is below looks like what is above. */
 const heightMax = 2_600;
 

@@ -20,6 +20,7 @@ import { space } from "./space";
 import { warnings } from "./warnings";
 import { data } from "./data-scene";
 import { access } from "./access";
+import { forms } from "./forms";
 
 const coded = (key: string): string => Buffer.from(key).toString("base64url");
 const utf8 = (text: string): Uint8Array => Buffer.from(text);
@@ -631,6 +632,7 @@ export const scenes: Readonly<Record<string, (camera: Camera) => Promise<void>>>
   alarmed,
   denied,
   access,
+  forms,
   huge,
   busy,
   warnings,

@@ -49,6 +49,15 @@ export async function undelete(camera: Camera): Promise<void> {
     await send(page, "Recreate 3 keys");
     await page.getByText("3 keys recreated").waitFor();
     await camera.take("undelete-result", page);
+    await camera.visit(page, server.url, { "undelete-recreated": listPath });
+    await api.put({ "app/orders/tmp": "1" });
+    await remove(api, "app/orders/tmp");
+    await send(page, "Find deletion", { Type: "Prefix", Name: "app/orders/" });
+    await page.getByText("is not included").waitFor();
+    await camera.take("undelete-earlier", page);
+    await camera.visit(page, server.url, {
+      "undelete-lost": page.url().slice(server.url.length).replace("/undelete?", "0/progress?job=1&"),
+    });
   } finally {
     await page.context().close();
     await Promise.all([server.kill(), standby.kill()]);

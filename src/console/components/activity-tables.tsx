@@ -89,6 +89,10 @@ const share = (value: number): Measured => ({
   value: value > 0 && value < 0.005 ? "< 1" : String(Math.round(100 * value)),
   unit: "%",
 });
+export const trafficOf = (bytes: number): Measured => ({
+  ...bytesOf(bytes),
+  unit: `${bytesOf(bytes).unit}/s`,
+});
 const extra = { extra: true };
 
 function figure<Row>(
@@ -147,11 +151,7 @@ const busy = figure<ActivityRow>("Busy", share, (row) => row.busyShare);
 const writes = figure<ActivityRow>("Writes", share, (row) => row.writes / row.requests);
 const failed = figure<ActivityRow>("Failed", whole, (row) => row.failed || undefined);
 const found = figure<ActivityRow>("Keys per read", whole, (row) => row.found / row.requests || undefined);
-const traffic = figure<ActivityRow>(
-  "Traffic",
-  (value) => ({ ...bytesOf(value), unit: `${bytesOf(value).unit}/s` }),
-  (row) => row.bytesPerSecond,
-);
+const traffic = figure<ActivityRow>("Traffic", trafficOf, (row) => row.bytesPerSecond);
 const total = figure<ActivityRow>("Total", whole, (row) => row.requests);
 const figures = (...first: readonly Field<ActivityRow>[]): Field<ActivityRow>[] => [
   ...first,

@@ -46,7 +46,7 @@ export function Confirmed({
 }
 
 /** The field in which the user types a member's name to confirm its removal. */
-export function ConfirmName(props: { readonly name: string; readonly problem: string | undefined }): Html {
+export function ConfirmName(props: { readonly name: string }): Html {
   const label = `Type ${props.name} to confirm`;
-  return <TextField label={label} name="confirm" mono required width={20} problem={props.problem} />;
+  return <TextField label={label} name="confirm" mono required width={20} />;
 }

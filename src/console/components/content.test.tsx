@@ -5,6 +5,8 @@ import { DiffView } from "./content";
 
 test.each([
   ["a", "b", false],
+  ["", "a", false],
+  ["a", "", false],
   ["a\n", "b\n", false],
   ["a", "a\n", true],
   ["a\n", "b", true],

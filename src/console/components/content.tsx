@@ -85,6 +85,8 @@ export function DiffView({ of, label }: { readonly of: Diff; readonly label: str
   const cut = of.cut + of.lines.length - lines.length;
   // Most values have no final newline. So label a missing newline only if the other value has one.
   const endDiffers =
+    removed > 0 &&
+    added > 0 &&
     lines.filter(({ kind, bytes }) => (kind === "added" || kind === "removed") && bytes.at(-1) !== 0x0a)
       .length === 1;
   const sum =

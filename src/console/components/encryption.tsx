@@ -10,14 +10,9 @@ import { State } from "./state";
 import { type Column, Table } from "./table";
 import { Meter, Time } from "./values";
 
-const summaryOf = (member: MemberView) => ({
-  name: nameOf(member),
-  isKnown: isFresh(member),
-  encryption: member.status?.encryption,
-});
-
 /** Nothing is shown of a member that does not respond, because it may have restarted with another key. */
 const reportOf = (member: MemberView) => (isFresh(member) ? member.status?.encryption : undefined);
+const summaryOf = (member: MemberView) => ({ name: nameOf(member), encryption: reportOf(member) });
 
 export function EncryptionState({ member }: { readonly member: MemberView }): Html {
   const { state, progress = 0, problem } = reportOf(member) ?? {};

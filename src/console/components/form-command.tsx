@@ -54,6 +54,7 @@ export function commandAction(
     memory: "small",
     section,
     permission,
+    readOnly: true,
     worksWithoutQuorum: true,
     run: async (request) => ({ kind: "page", content: await content(request) }),
   };

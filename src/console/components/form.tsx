@@ -2,10 +2,12 @@
 /**
  * Forms with a label above each field, help below it, and the error next to it. They work without scripts.
  */
+import { assert } from "../../base/assert";
 import { type Child, classNames, type Html } from "../html";
 import type { PageRequest } from "../page";
+import { secretFields } from "../refusal";
 
-/** By default htmx shows the problem of an error page. For a form with invalid fields, the server overrides this. */
+/** By default htmx shows the problem of an error page. When the server sends the form again, it overrides this. */
 function inPlaceAttributes(url: string): Record<string, string> {
   return {
     "hx-post": url,
@@ -17,7 +19,7 @@ function inPlaceAttributes(url: string): Record<string, string> {
   };
 }
 
-/** A POST form. It includes the session's CSRF token. `action` is a path below /ui. */
+/** A POST form. It includes the session's CSRF token, and runs only once. `action` is a path below /ui. */
 export function Form({
   request,
   action,
@@ -27,11 +29,11 @@ export function Form({
   class: more,
   children,
 }: {
-  readonly request: Pick<PageRequest, "formToken">;
+  readonly request: Pick<PageRequest, "formToken" | "newFormId">;
   readonly action: string;
   /** Whether the form uploads files. */
   readonly upload?: boolean;
-  /** Whether htmx submits the form and shows errors in it. The action must redirect, or return this same page. */
+  /** Whether htmx submits the form and shows errors in it. */
   readonly inPlace?: boolean;
   readonly id?: string;
   readonly class?: string;
@@ -47,6 +49,9 @@ export function Form({
       {...(inPlace === true && inPlaceAttributes(`/ui${action}`))}
     >
       <input type="hidden" name="form-token" value={request.formToken} />
+      <input type="hidden" name="form-id" value={request.newFormId()} />
+      {/* Identifies the form to refill after a refusal, even if a button's `formaction` was used. */}
+      <input type="hidden" name="form-action" value={`/ui${action}`} />
       {children}
       {inPlace === true && <div class="form-outcome" role="alert" />}
     </form>
@@ -125,10 +130,12 @@ export function TextInput({
   readonly placeholder?: string;
   readonly autocomplete?: string;
   readonly pattern?: string;
+  readonly min?: number;
   readonly required?: boolean;
   readonly autofocus?: boolean;
   readonly list?: string;
 }): Html {
+  assert(type !== "password" || secretFields.has(name), "a password field must be listed in secretFields");
   return (
     <input
       id={id}
@@ -251,6 +258,11 @@ export function TextField({
       <TextInput id={input.name} width={32} autocomplete="off" invalid={problem !== undefined} {...input} />
     </Field>
   );
+}
+
+/** A hidden field with the version that the user is editing. A refused form keeps it, so conflicts are still detected. */
+export function DraftBase({ name, value }: { readonly name: string; readonly value: string | number }): Html {
+  return <input type="hidden" name={name} value={value} data-draft />;
 }
 
 type HiddenFields = Readonly<Record<string, string | number | bigint | undefined>>;

@@ -10,7 +10,7 @@ import type { PageRequest } from "../page";
 import { lastSpan, type PlotSpan } from "../plot-span";
 import { nameOf } from "../words";
 import { Live } from "./live";
-import { formats, type Line, Plot, type PlotInput, Sparkline } from "./plot";
+import { formats, type Line, Plot, type PlotInput, PlotLegend, Sparkline } from "./plot";
 import { Figure } from "./state";
 import { Amount } from "./values";
 
@@ -92,7 +92,9 @@ export function plotInputs(
 ): PlotInput[] {
   const members = view.members.flatMap((member, at) => {
     const series = only === undefined || member.id === only ? all.get(member.id) : undefined;
-    return series === undefined ? [] : [{ name: nameOf(member), colour: (at % colours) + 1, series }];
+    return series === undefined
+      ? []
+      : [{ name: nameOf(member), colour: `member-${(at % colours) + 1}`, series }];
   });
   const shown = members.map(({ series }) => series);
   const linesOf = (id: Drawn["id"]): Line[] =>
@@ -100,7 +102,7 @@ export function plotInputs(
       ? methodKinds
           .map((kind, at) => ({
             name: kind,
-            colour: at + 1,
+            colour: `method-${at + 1}`,
             values: combined(shown, `${kind}PerSecond`, span, sum),
           }))
           .filter(({ values }, at) => at < 2 || values.some(Boolean))
@@ -157,9 +159,12 @@ export async function memberPlots(
   const span = lastSpan("15m", nowMs);
   const all = await services.status.series();
   return drawnOnce(id, view, all, span, () => (
-    <Plots
-      inputs={plotInputs(view, all, span, id, ["methods", "requestP99Ms", "cpuPercent", "fsyncP99Ms"])}
-    />
+    <div class="stack">
+      <Plots
+        inputs={plotInputs(view, all, span, id, ["methods", "requestP99Ms", "cpuPercent", "fsyncP99Ms"])}
+      />
+      <PlotLegend />
+    </div>
   ));
 }
 

@@ -17,7 +17,7 @@ function drawn(spikeAt: number, whole = false, marks: number[] = []): string {
     marks,
     span: lastSpan("5m", nowMs),
     whole,
-    lines: [{ name: "m1", colour: 1, values }],
+    lines: [{ name: "m1", colour: "member-1", values }],
   }).text;
 }
 
@@ -82,9 +82,18 @@ function labOf(hex: string, eye: Matrix): number[] {
   return [116 * y - 16, 500 * (x - y), 200 * (y - z)];
 }
 
-test.each(Object.entries(eyes))("the colours of members differ for %s, in both themes", (_name, eye) => {
-  const pairs = [...sheet.matchAll(/--member-\d: light-dark\(#(\w+), #(\w+)\)/g)];
-  expect(pairs).toHaveLength(7);
+const palettes = [
+  ["members", /--member-\d: light-dark\(#(\w+), #(\w+)\)/g, 7],
+  ["methods", /--colour: light-dark\(#(\w+), #(\w+)\)/g, 5],
+] as const;
+
+test.each(
+  palettes.flatMap(([of, pattern, count]) =>
+    Object.entries(eyes).map(([name, eye]) => ({ of, pattern, count, name, eye })),
+  ),
+)("the colours of $of differ for $name, in both themes", ({ pattern, count, eye }) => {
+  const pairs = [...sheet.matchAll(pattern)];
+  expect(pairs).toHaveLength(count);
   for (const theme of [1, 2]) {
     const colours = pairs.map((pair) => labOf(pair[theme]!, eye));
     const alike = colours.flatMap((one, a) =>

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * Line plots as SVG. The y axis starts at zero and has four grid lines. Each data line is labelled at its right end,
- * and has gaps where values are missing. The plot stretches with the browser window, but the text keeps its size.
+ * Line plots as SVG. The y axis starts at zero and has four grid lines. Lines have gaps where values are missing,
+ * and are named below, with their last values. The plot stretches with the browser window, but the text keeps its size.
  */
 import { marks as markBits } from "../../service/status/series";
 import type { Child, Html } from "../html";
@@ -12,7 +12,6 @@ import { Disclosure } from "./boxes";
 import { type Column, Table } from "./table";
 
 const height = 120;
-const labelHeight = 14;
 /** A value is an outlier if it exceeds the 95th percentile by this factor. */
 const outlierFactor = 4;
 
@@ -44,11 +43,11 @@ const markShapes = [
 const markDistanceMin = 0.04;
 const outlierShape = "M0 -7l4 6h-8z";
 
-/** One line of a plot: the values of a member, oldest first. Null where a value is missing. */
+/** One line of a plot: the values of a member or method, oldest first. Null where a value is missing. */
 export interface Line {
   readonly name: string;
-  /** Number of the member's colour, from 1 to 7. A member has the same colour in all plots. */
-  readonly colour: number;
+  /** The CSS class of the line's colour. A member has the same colour in all plots. */
+  readonly colour: string;
   readonly values: readonly (number | null)[];
 }
 
@@ -121,13 +120,12 @@ function TimeAxis({ fromMs, toMs }: { readonly fromMs: number; readonly toMs: nu
         {ticksOf(fromMs, toMs).map(({ at, timeMs, text }) => (
           <svg x={percent(at)}>
             <path d="M0 0v4" />
-            <foreignObject x="-32" y="18" width="64" height="16">
+            <foreignObject x="-28" y="18" width="56" height="16">
               <time datetime={new Date(timeMs).toISOString()}>{text}</time>
             </foreignObject>
           </svg>
         ))}
       </svg>
-      <time datetime={new Date(toMs).toISOString()}>UTC</time>
     </div>
   );
 }
@@ -156,6 +154,7 @@ export function Plot(input: PlotInput): Html {
   const { id, title, about, lines, unit, limit, marks, span, whole } = input;
   const format = formats[unit];
   const last = (span.to + 1 - span.from) / span.together - 1;
+  const toMs = span.fromMs + last * span.pointMs;
   const { peak, usual } = peaksOf(lines);
   const end = axisEnd(whole === true ? peak : usual, unit === "bytes" ? 1024 : 10);
   const y = (value: number): number => height - Math.min(1, value / end) * height;
@@ -197,7 +196,7 @@ export function Plot(input: PlotInput): Html {
             {rule("grid base", 0)}
             {limit !== undefined && limit <= end && rule("plot-limit", limit)}
             {lines.map(({ name, colour, values }) => (
-              <g class={`member-${colour}`}>
+              <g class={colour}>
                 <path
                   class="line"
                   d={pathOf(values, y)}
@@ -216,7 +215,7 @@ export function Plot(input: PlotInput): Html {
                   (value, at) =>
                     (value ?? 0) > end && (
                       <svg x={percent(at / last)}>
-                        <path class={`plot-outlier member-${colour}`} d={outlierShape} />
+                        <path class={`plot-outlier ${colour}`} d={outlierShape} />
                       </svg>
                     ),
                 ),
@@ -225,21 +224,20 @@ export function Plot(input: PlotInput): Html {
           <span class="crosshair" hidden></span>
           {!measured && <p class="no-points">No data</p>}
         </div>
-        <svg class="ends" aria-hidden="true">
-          {endLabels(lines, y).map(({ line, at }) => (
-            <svg y={percent(at / height)}>
-              <path class={`swatch member-${line.colour}`} d="M9 0h4" />
-              <text x="20" y="4">
-                {shortName(line.name, 7)}
-                <tspan class="value" dx="5">
-                  {line.values.at(-1) === null ? "–" : written(rounded(format(line.values.at(-1)!)))}
-                </tspan>
-              </text>
-            </svg>
-          ))}
-        </svg>
       </div>
-      <TimeAxis fromMs={span.fromMs} toMs={span.fromMs + last * span.pointMs} />
+      <TimeAxis fromMs={span.fromMs} toMs={toMs} />
+      <div class="line-names" aria-hidden="true">
+        {measured &&
+          lines.map(({ name, colour, values }) => (
+            <span class={colour}>
+              {shortName(name, 16)}{" "}
+              <span class="value">
+                {values.at(-1) === null ? "–" : written(rounded(format(values.at(-1)!)))}
+              </span>
+            </span>
+          ))}
+        <time datetime={new Date(toMs).toISOString()}>UTC</time>
+      </div>
     </figure>
   );
 }
@@ -319,29 +317,6 @@ function lonePoints(values: readonly (number | null)[], y: (value: number) => nu
       value === null || known(at - 1) || known(at + 1) ? "" : `M${at} ${y(value).toFixed(1)}h0`,
     )
     .join("");
-}
-
-/** Positions of the labels at the ends of the lines, moved so that they do not overlap. */
-function endLabels(
-  lines: readonly Line[],
-  y: (value: number) => number,
-): { readonly line: Line; readonly at: number }[] {
-  const labels = lines
-    .filter(({ values }) => values.some((value) => value !== null))
-    .map((line) => ({ line, at: y(line.values.findLast((value) => value !== null)!) }))
-    .sort((a, b) => a.at - b.at);
-  let free = labelHeight / 2;
-  for (const label of labels) {
-    label.at = Math.max(label.at, free);
-    free = label.at + labelHeight;
-  }
-  // The loop above may have pushed labels below the plot. Move them back up.
-  let limit = height - 2;
-  for (const label of labels.toReversed()) {
-    label.at = Math.min(label.at, limit);
-    limit = label.at - labelHeight;
-  }
-  return labels;
 }
 
 function described({ lines, unit }: PlotInput): string {

@@ -2,8 +2,9 @@
 /** Components that display numbers, times, ids, keys and shell commands. */
 import { shellQuoted } from "../../base/text/shell-words";
 import { type Child, classNames, type Html } from "../html";
-import { bytesOf, type Measured, piecesOf, shortened, spanOf, written } from "../../base/text/format";
+import { bytesOf, type Measured, shortened, spanOf, written } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
+import { piecesWithEdges } from "../../values/visible";
 import { Disclosure } from "./boxes";
 import { Button } from "./button";
 
@@ -134,7 +135,16 @@ export function Mono({
 /**
  * The bytes of a key or value, with invisible characters made visible. Long ones are shortened in the middle.
  */
-export function Bytes({ of, bytesMax = 120 }: { readonly of: Uint8Array; readonly bytesMax?: number }): Html {
+export function Bytes({
+  of,
+  bytesMax = 120,
+  excerpt = false,
+}: {
+  readonly of: Uint8Array;
+  readonly bytesMax?: number;
+  /** Whether the bytes are a part of a longer text, so that a space at either end is an ordinary one. */
+  readonly excerpt?: boolean;
+}): Html {
   if (of.length === 0) return <span class="unknown">empty</span>;
   const half = Math.ceil(bytesMax / 2);
   const parts =
@@ -143,7 +153,9 @@ export function Bytes({ of, bytesMax = 120 }: { readonly of: Uint8Array; readonl
     <bdi class="bytes">
       {parts.map((part, at) => [
         at === 1 && <span class="cut">…</span>,
-        piecesOf(part).map(({ text, named }) => (named ? <span class="named">{text}</span> : text)),
+        piecesWithEdges(part, { start: !excerpt && at === 0, end: !excerpt && at === parts.length - 1 }).map(
+          ({ text, named }) => (named ? <span class="named">{text}</span> : text),
+        ),
       ])}
     </bdi>
   );

@@ -2,17 +2,17 @@
 /** What clients do, and why the cluster is slow. `keelson top` shows the same figures. */
 import type { ActivityView } from "../../service/status/activity/activity";
 import type { WindowName } from "../../service/status/activity/windows";
-import { activityLists, type ListName } from "../components/activity-tables";
+import { activityLists, type ListName, trafficOf } from "../components/activity-tables";
 import { NoticeBox } from "../components/boxes";
 import { ChoiceLinks } from "../components/choice-links";
 import { Live } from "../components/live";
 import { formats } from "../components/plot";
-import { CommandsSection } from "../components/values";
+import { Amount, CommandsSection, Fact, Facts } from "../components/values";
 import type { Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { rangeNames, ranges } from "../plot-span";
 import { address, type Query } from "../query";
-import { bytesOf, exactSpan, plural, written } from "../../base/text/format";
+import { countOf, exactSpan, millisecondsOf, plural, written } from "../../base/text/format";
 import { findMember, nameOf, plainText, shortName } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
@@ -122,19 +122,26 @@ function absentProblems(view: ActivityView): string {
 }
 
 function Summary({ view }: { readonly view: ActivityView }): Html {
-  const { total, errorsPerSecond, coveredMs, members, restricted } = view;
+  const { total, errorsPerSecond, coveredMs, members, restricted, counts, slowMs } = view;
   const silent = members.filter(({ answered }) => !answered).map(nameOf);
   return (
     <>
-      {silent.length > 0 && (
-        <NoticeBox
-          tone="warn"
-          title={`No activity data from ${silent.join(", ")}: unreachable or running an older version.`}
-        />
-      )}
+      {silent.length > 0 && <NoticeBox tone="warn" title={`No activity data from ${silent.join(", ")}.`} />}
+      <Facts class="key-facts figures">
+        <Fact label="Requests" help={`${countOf(total.requests)} in the last ${exactSpan(coveredMs)}`}>
+          <Amount of={formats.rate(total.perSecond)} />
+        </Fact>
+        <Fact label="Traffic">
+          <Amount of={trafficOf(total.bytesPerSecond)} />
+        </Fact>
+        <Fact label="Errors">
+          <Amount of={formats.rate(errorsPerSecond)} />
+        </Fact>
+        <Fact label="Slow requests" help={`${written(millisecondsOf(slowMs))} or longer`}>
+          {countOf(counts.slowRequests)}
+        </Fact>
+      </Facts>
       <p class="muted">
-        {`${plural(total.requests, "request")} in the last ${exactSpan(coveredMs)}: ${written(formats.rate(total.perSecond))}, ${written(bytesOf(total.bytesPerSecond))}/s.`}
-        {errorsPerSecond > 0 && ` Errors: ${written(formats.rate(errorsPerSecond))}.`}
         {absentProblems(view)}
         {total.samples < total.requests &&
           ` Values by client and key are estimated from ${plural(total.samples, "sample")}.`}

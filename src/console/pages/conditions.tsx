@@ -28,6 +28,10 @@ const tones = {
 
 type Group = readonly Condition[];
 
+export function Rating({ of }: { readonly of: Condition }): Html {
+  return <State tone={tones[outcomeOf(of)]}>{outcomeLabels[outcomeOf(of)]}</State>;
+}
+
 /** The age of the oldest evidence. Seconds are left out, so that the table is not sent again every second. */
 function ageOf(group: Group, nowMs: number): string {
   const ageMs = nowMs - Math.min(...group.map(({ verifiedAt = "" }) => Date.parse(verifiedAt)));
@@ -60,7 +64,7 @@ function columnsOf(nowMs: number): Column<Group>[] {
       head: "State",
       bare: true,
       priority: 1,
-      cell: ([one]) => <State tone={tones[outcomeOf(one!)]}>{outcomeLabels[outcomeOf(one!)]}</State>,
+      cell: ([one]) => <Rating of={one!} />,
     },
     {
       head: "Last verified",

@@ -1,47 +1,32 @@
 /** @jsxImportSource #console */
 /** The checks of `keelson doctor` for the running cluster. Each problem links to the page where it is fixed. */
+import type { Condition } from "../../base/domain/condition";
 import { entryOf } from "../../base/domain/condition-table";
 import { plural } from "../../base/text/format";
-import { examineCluster, type Finding, severityOf, triaged } from "../../service/status/doctor";
+import { conditionCounts, grouped, isProblem } from "../../service/status/conditions/list";
+import { examinedConditions } from "../../service/status/doctor";
 import { clusterReport } from "../../service/status/collect-report";
 import { Disclosure } from "../components/boxes";
 import { LinkButton } from "../components/button";
-import { State } from "../components/state";
 import { type Column, Table } from "../components/table";
 import { Commands, ExactTime } from "../components/values";
 import type { Child } from "../html";
 import type { Page } from "../page";
-import { Result } from "./conditions";
+import { Rating, Result } from "./conditions";
 import { curl, keelson } from "./keys/commands";
 
-const severities = {
-  fail: { tone: "bad", label: "Failed" },
-  warn: { tone: "warn", label: "Warning" },
-  unknown: { tone: "muted", label: "Not checked" },
-  info: { tone: "muted", label: "Info" },
-  ok: { tone: "ok", label: "Passed" },
-} as const;
-
-function columnsOf(mayOpen: (href: string) => boolean): Column<Finding>[] {
-  const details = ({ check, text, fix }: Finding): Child => {
-    const [link, href] = entryOf(check)?.page ?? [];
+function columnsOf(mayOpen: (href: string) => boolean): Column<Condition>[] {
+  const details = ({ name, text, remedy }: Condition): Child => {
+    const [link, href] = entryOf(name)?.page ?? [];
     return (
-      <Result text={text} remedy={fix}>
+      <Result text={text} remedy={remedy}>
         {href !== undefined && mayOpen(href) && <a href={href}>{link}</a>}
       </Result>
     );
   };
   return [
-    { head: "Check", names: true, cell: ({ check }) => entryOf(check)?.title ?? check },
-    {
-      head: "Result",
-      bare: true,
-      priority: 1,
-      cell(finding) {
-        const { tone, label } = severities[severityOf(finding)];
-        return <State tone={tone}>{label}</State>;
-      },
-    },
+    { head: "Check", names: true, cell: ({ name }) => entryOf(name)?.title ?? name },
+    { head: "Result", bare: true, priority: 1, cell: (one) => <Rating of={one} /> },
     { head: "Details", bare: true, cell: details },
   ];
 }
@@ -53,12 +38,18 @@ export const doctor: Page = {
   permission: "user",
   async render(request) {
     const { services, call, origin, nowMs } = request;
-    const findings = examineCluster({ overview: await clusterReport(services, call, true) });
-    const { counts, problems, unchecked, passed } = triaged(findings);
-    const tableOf = (caption: string, rows: readonly Finding[]): Child => (
+    const all = examinedConditions({ overview: await clusterReport(services, call, true) });
+    const {
+      problems = [],
+      verified: passed = [],
+      "not-checked": unchecked = [],
+    } = Object.groupBy(grouped(all).flat(), (one) =>
+      isProblem(one) || one.reason === "single-member" ? "problems" : one.state,
+    );
+    const tableOf = (caption: string, rows: readonly Condition[]): Child => (
       <Table caption={caption} class="findings" columns={columnsOf(request.mayOpen)} rows={rows} />
     );
-    const folded = (summary: string, rows: readonly Finding[]): Child =>
+    const folded = (summary: string, rows: readonly Condition[]): Child =>
       rows.length > 0 && <Disclosure summary={summary}>{tableOf(summary, rows)}</Disclosure>;
     return {
       title: "Doctor",
@@ -70,7 +61,7 @@ export const doctor: Page = {
       body: (
         <div class="stack">
           <p>
-            {counts}.{" "}
+            {conditionCounts(all)}.{" "}
             <span class="muted">
               Checked at <ExactTime atMs={nowMs} nowMs={nowMs} />.
             </span>

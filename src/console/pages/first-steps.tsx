@@ -1,12 +1,13 @@
 /** @jsxImportSource #console */
-/** What the overview suggests while the cluster has only one member. */
+/** What the overview suggests while the cluster has fewer than three members. */
 import type { ClusterView } from "../../service/status/cluster-status";
+import { canWrite } from "../../service/status/verdict-types";
 import { Section } from "../components/boxes";
 import { JoinCommands } from "../components/join";
 import { Commands } from "../components/values";
 import type { Html } from "../html";
 import type { PageRequest } from "../page";
-import { localPeerUrl } from "../words";
+import { freeNames, localPeerUrl } from "../words";
 import { isManaged } from "./managed";
 import { ctlCommand } from "./member-commands";
 
@@ -39,21 +40,31 @@ export function FirstSteps({ request }: { readonly request: PageRequest }): Html
   );
 }
 
-/** Suggests adding two members. Shown only to root, for a single unmanaged member that is not local-only. */
-export function AddTwo({
+/** Suggests the members that an unmanaged cluster lacks for three. A learner has its own next step. */
+export function MoreMembers({
   view,
   request,
 }: {
   readonly view: ClusterView;
   readonly request: PageRequest;
 }): Html {
-  if (view.members.length > 1 || isLocalMember(view) || isManaged(view) || !request.may.root) return <></>;
+  const missing = 3 - view.members.length;
+  const isGrowing = view.members.some(({ learner, name }) => learner || name === "");
+  if (
+    missing <= 0 ||
+    isGrowing ||
+    isLocalMember(view) ||
+    isManaged(view) ||
+    !request.may.root ||
+    !canWrite(view)
+  )
+    return <></>;
   return (
     <Section
-      title="Add two members"
-      lead="A three-member cluster tolerates the failure of any one member. Run these commands on two other machines, replacing ADDRESS. Each member joins as a learner and is promoted automatically once it has caught up."
+      title={missing === 1 ? "Add a third member" : "Add two members"}
+      lead={`A three-member cluster tolerates the failure of any one member. Run ${missing === 1 ? "this command on another machine" : "these commands on two other machines"}, replacing ADDRESS. A new member joins as a learner and is promoted automatically once it has caught up.`}
     >
-      <JoinCommands view={view} request={request} names={["db-2", "db-3"]} />
+      <JoinCommands view={view} request={request} names={freeNames(view, missing)} />
     </Section>
   );
 }

@@ -1,16 +1,13 @@
 /** @jsxImportSource #console */
 /** The help pages: the manual, the keyboard shortcuts, and a link to the API explorer. */
-import type { Answer } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
 import { Section } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { slugOf } from "../components/markdown";
 import type { Html } from "../html";
-import { findTopic, topicGroups, topicHref } from "../manual";
-import { movedSectionsOf } from "../moved-sections";
+import { topicGroups, topicHref, topics } from "../manual";
 import type { Page, PageContent } from "../page";
 import { sections } from "../navigation";
-import { redirect } from "../visit";
 import { helpSearch } from "./help-search";
 
 const groups = Object.entries(topicGroups);
@@ -86,29 +83,21 @@ const helpTopic: Page = {
   memory: "small",
   section: "help",
   permission: "user",
-  render({ path, target }): PageContent | Answer {
+  render({ path }): PageContent {
     const name = path["topic"] ?? "";
-    const topic = findTopic(name);
+    const topic = topics.find((one) => one.name === name);
     if (topic === undefined) {
       throw new Problem("not-found", "Manual page not found.", {
         fix: "Search the manual on the Help page.",
       });
     }
-    if (topic.name !== name) return redirect(target.replace(/^[^?]*/, topicHref(topic)));
     const { title, headings, body } = topic.text;
     return {
       title,
       trail: [{ text: "Help", href: "/ui/help" }],
       body: (
         <div class="manual">
-          <article class="prose">
-            {body}
-            {movedSectionsOf(name).map(({ anchor, href }) => (
-              <p id={anchor} class="moved">
-                <a href={href}>This section has moved.</a>
-              </p>
-            ))}
-          </article>
+          <article class="prose">{body}</article>
           <Contents name={name} headings={headings} />
         </div>
       ),

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The page of a long-running job: its progress, its result, and a button to cancel it. */
 import type { JobView } from "../../service/jobs";
+import { remember } from "../../service/auth/remember";
 import { objectWarnings } from "../../service/write-back/tally";
 import { Problem } from "../../api/http/problem";
 import { NoticeBox, Warnings } from "../components/boxes";
@@ -14,6 +15,7 @@ import { type Section, sectionHref, sections } from "../navigation";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../page";
 import { countOf, millisecondsOf } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
+import { BackupProblem } from "./backups/problem";
 import { keelson } from "./keys/commands";
 import { checkJobAccess } from "../../bulk/write-job";
 
@@ -38,9 +40,16 @@ const states: Readonly<Record<JobView["state"], Parameters<typeof State>[0]>> = 
   canceled: { tone: "warn", children: "Canceled" },
 };
 
-/** The title for a job of this kind. */
-export function titleOfJob({ kind }: JobView): string {
-  return kinds[kind]?.title ?? kind;
+const namedJobsMax = 1_000;
+const jobTitles = new Map<string, string>();
+
+/** Imports, copies and renames are one kind of job, so the action that starts one says which it is. */
+export function nameJob(id: string, title: string): void {
+  remember(jobTitles, namedJobsMax, id, title);
+}
+
+export function titleOfJob({ id, kind }: JobView): string {
+  return jobTitles.get(id) ?? kinds[kind]?.title ?? kind;
 }
 
 function jobOf({ path, services, call }: PageRequest): JobView {
@@ -60,6 +69,29 @@ function homeOf({ kind }: JobView): { readonly text: string; readonly href: stri
   return { text: sections[section].text, href: sectionHref(section) };
 }
 
+function lostJob(request: PageRequest): PageContent {
+  const places = (["keys", "snapshots", "backups", "audit"] as const).filter((one) =>
+    request.mayOpen(sectionHref(one)),
+  );
+  return {
+    title: "The job is no longer listed",
+    status: 404,
+    body: (
+      <div class="stack narrow-page">
+        <p>
+          A member keeps only its latest jobs, until it restarts. This one may have finished, or stopped
+          partway, so check its result before you repeat it.
+        </p>
+        <div class="actions">
+          {places.map((one) => (
+            <LinkButton href={sectionHref(one)}>{sections[one].text}</LinkButton>
+          ))}
+        </div>
+      </div>
+    ),
+  };
+}
+
 export const jobPage: Page = {
   path: "/jobs/:id",
   memory: "small",
@@ -67,6 +99,7 @@ export const jobPage: Page = {
   permission: "user",
   live: true,
   render(request): PageContent {
+    if (request.services.jobs.get(request.path["id"] ?? "") === undefined) return lostJob(request);
     const job = jobOf(request);
     return {
       title: titleOfJob(job),
@@ -107,6 +140,9 @@ export const jobPage: Page = {
   },
 };
 
+const canceled = { tone: "warn", title: "The job was canceled", role: "status" } as const;
+const failed = { tone: "bad", title: "The job failed", role: "alert" } as const;
+
 /**
  * Shows a job's progress. The output must not contain session data, such as a CSRF token, because the same live update
  * is sent to all of a user's sessions.
@@ -131,7 +167,7 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
         <Fact label="State">
           <State {...states[state]} />
         </Fact>
-        {total > 0 && (
+        {total > 0 && !(state === "done" && result["written"] === total) && (
           <Fact label="Progress">{inBytes ? percent : `${countOf(done)} of ${countOf(total)}`}</Fact>
         )}
         <Fact label="Started">{formatTime(job.startedAtMs)}</Fact>
@@ -143,8 +179,8 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
         {resultFacts(result)}
       </Facts>
       {error !== undefined && (
-        <NoticeBox tone="bad" title="The job failed" role="alert">
-          <p>{error}</p>
+        <NoticeBox {...(job.state === "canceled" ? canceled : failed)}>
+          {kind.includes("backup") ? <BackupProblem text={error} /> : <p>{error}</p>}
           {kind === "write keys" && (
             <p>Keys that were already written are not rolled back. A retry writes only the remaining keys.</p>
           )}
@@ -159,10 +195,12 @@ export function JobFacts({ job }: { readonly job: JobView }): Html {
 /** The fields of a result depend on the kind of job. */
 type ResultFields = Readonly<Record<string, unknown>>;
 
-function resultFacts({ created, written = created, skipped, revision, sound, problem }: ResultFields): Html {
+function resultFacts(result: ResultFields): Html {
+  const { created, written = created, deleted, skipped, revision, sound, problem } = result;
   return (
     <>
       {typeof written === "number" && <Fact label="Keys written">{countOf(written)}</Fact>}
+      {typeof deleted === "number" && <Fact label="Keys deleted">{countOf(deleted)}</Fact>}
       {typeof skipped === "number" && <Fact label="Keys skipped">{countOf(skipped)}</Fact>}
       {typeof revision === "string" && <Fact label="Revision">{revision}</Fact>}
       {typeof sound === "boolean" && (
@@ -198,12 +236,16 @@ export const cancelJob: Action = {
   permission: "user",
   run(request): Outcome {
     const { id } = jobOf(request);
-    request.services.jobs.cancel(id);
-    return {
-      kind: "done",
-      to: `/ui/jobs/${id}`,
-      command: keelson(request, "job cancel", id).text,
-      notice: { tone: "warn", text: "Cancellation requested. Completed steps are not rolled back" },
-    };
+    return cancelOutcome(request, id, `/ui/jobs/${id}`);
   },
 };
+
+export function cancelOutcome(request: PageRequest, id: string, to: string): Outcome {
+  request.services.jobs.cancel(id);
+  return {
+    kind: "done",
+    to,
+    command: keelson(request, "job cancel", id).text,
+    notice: { tone: "warn", text: "Cancellation requested. Completed steps are not rolled back" },
+  };
+}

@@ -8,6 +8,7 @@ import { commandAction, FormCommand } from "../components/form-command";
 import type { Command } from "../components/values";
 import { succeeded } from "../outcome";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../page";
+import { fieldProblem } from "../refusal";
 import { keelson } from "./keys/commands";
 
 const route = { path: "/label", section: "overview", permission: "root", memory: "small" } as const;
@@ -28,13 +29,12 @@ function setCommand(request: PageRequest, { name, color }: Entered): Command {
   return keelson(request, `label set --color ${color}`, name || "NAME");
 }
 
-function content(request: PageRequest, entered?: Entered, problem?: string): PageContent {
+function content(request: PageRequest, entered?: Entered): PageContent {
   const { label, clusterId } = request.services.status.view(request.call);
   const shown = entered ?? label ?? { name: "", color: labelColors[0] };
   return {
     title: "Cluster name and color",
     trail: [{ text: "Overview", href: "/ui/" }],
-    status: problem === undefined ? 200 : 422,
     body: (
       <div class="stack narrow-page">
         <p class="muted">
@@ -42,14 +42,7 @@ function content(request: PageRequest, entered?: Entered, problem?: string): Pag
           the sign-in page. A restore never copies them from a backup or snapshot.
         </p>
         <Form request={request} action="/label" id="label" inPlace>
-          <TextField
-            label="Name"
-            name="name"
-            value={shown.name}
-            placeholder="production"
-            problem={problem}
-            required
-          />
+          <TextField label="Name" name="name" value={shown.name} placeholder="production" required />
           <fieldset class="choices">
             <legend>Color</legend>
             <div class="row">
@@ -84,8 +77,7 @@ export const labelActions: readonly Action[] = [
     async run(request) {
       const entered = enteredIn(request);
       const fault = faultOfLabelName(entered.name);
-      if (fault !== undefined)
-        return { kind: "page", content: content(request, entered, `The name ${fault}.`) };
+      if (fault !== undefined) throw fieldProblem("name", `The name ${fault}.`);
       const { name, color } = await request.services.label.set(entered.name, entered.color, request.call);
       return succeeded("/ui/label", `Label set to ${name} (${color})`, setCommand(request, entered));
     },

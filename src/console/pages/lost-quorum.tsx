@@ -10,6 +10,11 @@ import type { Child, Html } from "../html";
 const underEtcdName =
   "If the member runs under the name `etcd`, as with kubeadm, restart the API servers and other clients that cache data.";
 
+const addAgain =
+  "The cluster then has one member. Add the others again on the Members page, with empty data directories; keep a copy of the old ones.";
+const startAgain =
+  "Start the lost members again, or replace them on the Members page. They rejoin with a fresh copy of the data.";
+
 export function LostQuorum({ view: { verdict, deployment } }: { readonly view: ClusterView }): Html {
   const { safe = [], forced, choice, survivor } = verdict.remedies ?? {};
   return (
@@ -54,7 +59,7 @@ export function ForcedRecovery({
             ? [`Restart only ${survivor ?? "that member"}, with --force-new-cluster.`]
             : settingSteps(deployment, "force-new-cluster-on", survivor ?? "NAME")),
           "Remove the setting once the cluster accepts writes.",
-          ...(deployment === "static" ? [underEtcdName] : []),
+          ...(deployment === "static" ? [underEtcdName, addAgain] : [startAgain]),
         ]}
       />
       <p class="muted">

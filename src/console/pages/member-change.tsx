@@ -5,7 +5,7 @@ import type { ChangePlan } from "../../service/managed/change-plan";
 import type { NamedChange } from "../../service/managed/state";
 import { hasPods } from "../../service/deployment/advice";
 import type { MemberView } from "../../service/status/cluster-status";
-import { NoticeBox, Section } from "../components/boxes";
+import { NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Confirmed, ConfirmName } from "../components/confirmed";
 import { QueryForm, TextField } from "../components/form";
@@ -16,14 +16,16 @@ import type { Html } from "../html";
 import { succeeded } from "../outcome";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../page";
 import { address } from "../query";
+import { stripTarget } from "../shell";
 import { nameOf, plainText } from "../words";
 import { keelson } from "./keys/commands";
 import { isManaged, PausedNotice, progressAddress } from "./managed";
-import { changeTitle, OwnConsoleNotice } from "./member-progress";
-import { notManaged, quorumPreview } from "./scale";
+import { checkConfirmation, checkEffect, Entered, nothingToDo, ShownEffect, trail } from "./member-previews";
+import { changeTitle, Tasks } from "./member-progress";
+import { OwnConsoleNotice, removalWaitMs, removedContent } from "./own-removal";
+import { effectOf, notManaged, quorumPreview } from "./scale";
 
 const back = "/ui/members";
-const trail = [{ text: "Members", href: back }];
 
 /** `name` is what the reader has entered for the new member. */
 type Choice =
@@ -61,7 +63,7 @@ function changeCommands(request: PageRequest, { add, remove }: NamedChange): [Co
 }
 
 function effectText({ add, remove }: NamedChange, { removesFirst, size }: ChangePlan): string {
-  const staysOut = "It stays out until you add it again, even if it is restarted.";
+  const staysOut = "It cannot rejoin until you add it again, even if it is restarted.";
   if (add === undefined)
     return `${remove} will be removed, and the intended size becomes ${size}. ${staysOut}`;
   const joins = `${add} joins as a learner, and is promoted when it has caught up. The next page shows how to start it.`;
@@ -74,7 +76,7 @@ function effectText({ add, remove }: NamedChange, { removesFirst, size }: Change
   return `${remove} ${when}. ${staysOut} ${joins}`;
 }
 
-async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: string): Promise<Html> {
+async function previewOf(request: PageRequest, choice: Choice, entered?: Html): Promise<Html> {
   const change = changeOf(request, choice);
   const plan = await request.services.managed.planChange(change);
   const view = request.services.status.view(request.call);
@@ -83,6 +85,7 @@ async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: 
   if (plan.refusal !== undefined) {
     return (
       <div class="stack narrow-page">
+        {entered}
         <NoticeBox tone="bad" title={`Cannot ${choice.verb} ${plainText((change.remove ?? change.add)!)}`}>
           <ProseParagraph text={plan.refusal} />
         </NoticeBox>
@@ -103,12 +106,17 @@ async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: 
       commands={changeCommands(request, change)}
       effect={
         <>
+          {entered}
           <p>
             {plainText(effectText(change, plan))}
             {isRemoval(change) && old!.id === view.leader && " Leadership is transferred before the removal."}
           </p>
           {old?.id === view.self && (
-            <OwnConsoleNotice view={view} path={address(`/ui${pathOf(choice)}`, { name: change.add })} />
+            <OwnConsoleNotice
+              request={request}
+              view={view}
+              path={address(`/ui${pathOf(choice)}`, { name: change.add })}
+            />
           )}
           {plan.isPaused && <PausedNotice />}
           <QuorumChange preview={preview} view={view} />
@@ -116,16 +124,13 @@ async function previewOf(request: PageRequest, choice: Choice, confirmProblem?: 
       }
     >
       {change.add !== undefined && <input type="hidden" name="name" value={change.add} />}
-      {isRemoval(change) && <ConfirmName name={nameOf(old!)} problem={confirmProblem} />}
+      <ShownEffect of={effectOf(plan)} />
+      {isRemoval(change) && <ConfirmName name={nameOf(old!)} />}
     </Confirmed>
   );
 }
 
-export async function changeContent(
-  request: PageRequest,
-  given: Choice,
-  confirmProblem?: string,
-): Promise<PageContent> {
+export async function changeContent(request: PageRequest, given: Choice): Promise<PageContent> {
   const view = request.services.status.view(request.call);
   const { remove } = changeOf(request, given);
   const keepsName = given.verb === "replace" && hasPods(view.deployment);
@@ -133,48 +138,63 @@ export async function changeContent(
   const { verb, name, old } = choice;
   const title =
     old === undefined ? "Add member" : `${verb === "remove" ? "Remove" : "Replace"} ${nameOf(old)}`;
-  const problem = nameProblemOf(request, changeOf(request, choice));
-  const status = (problem ?? confirmProblem) === undefined ? 200 : 422;
-  if (verb === "remove" || keepsName)
-    return { title, trail, status, body: await previewOf(request, choice, confirmProblem) };
-  const isNamed = name !== undefined && problem === undefined;
-  const body = (
-    <>
-      <div class="narrow-page">
-        <QueryForm action={pathOf(choice)}>
-          <TextField
-            label="New machine"
-            name="name"
-            mono
-            required
-            width={20}
-            value={name}
-            placeholder="db-4"
-            problem={problem}
-            help={`Its host name without the domain, which becomes the member's name.${old ? ` To keep the name, enter ${plainText(remove!)}.` : ""}`}
-          />
-          <Button kind={isNamed ? "secondary" : "primary"}>Preview</Button>
-        </QueryForm>
-      </div>
-      {isNamed && <Section title="Preview">{await previewOf(request, choice, confirmProblem)}</Section>}
-    </>
+  const change = changeOf(request, choice);
+  // Live updates must not plan the change, because that asks the quorum guard.
+  const page = { title, trail, liveFrom: stripTarget };
+  if (verb === "remove" || keepsName) return { ...page, body: await previewOf(request, choice) };
+  const isEdited = request.query.has("edit");
+  const isRequested = view.managed!.expected.some(
+    (one) => one.name === change.add && one.replaces === remove,
   );
-  return { title, trail, status, body };
+  if (isRequested && !isEdited) {
+    const next = { text: "Show progress", href: progressAddress(change) };
+    return { ...page, ...nothingToDo(title, "This change has already been requested.", next) };
+  }
+  const problem = nameProblemOf(request, change);
+  if (change.add !== undefined && problem === undefined && !isEdited) {
+    const facts = { "New machine": <code>{plainText(change.add)}</code> };
+    const entered = <Entered facts={facts} path={pathOf(choice)} fields={{ name: change.add }} />;
+    return { ...page, body: await previewOf(request, choice, entered) };
+  }
+  const body = (
+    <div class="narrow-page">
+      <QueryForm action={pathOf(choice)}>
+        <TextField
+          label="New machine"
+          name="name"
+          mono
+          required
+          width={20}
+          value={name}
+          placeholder="db-4"
+          problem={problem}
+          help={`Its host name without the domain, which becomes the member's name.${old ? ` To keep the name, enter ${plainText(remove!)}.` : ""}`}
+        />
+        <Button kind="primary">Preview</Button>
+      </QueryForm>
+    </div>
+  );
+  return { ...page, status: problem === undefined ? 200 : 422, body };
 }
 
 export async function runChange(request: PostRequest, choice: Choice): Promise<Outcome> {
   const change = changeOf(request, choice);
-  if (nameProblemOf(request, change) !== undefined)
-    return { kind: "page", content: await changeContent(request, choice) };
-  if (isRemoval(change) && request.form.text("confirm")?.trim() !== nameOf(choice.old!)) {
-    const problem = `The name does not match ${nameOf(choice.old!)}. Nothing was removed.`;
-    return { kind: "page", content: await changeContent(request, choice, problem) };
-  }
+  const { services, call } = request;
+  const problem = nameProblemOf(request, change);
+  if (problem !== undefined) throw new Problem("bad-parameter", problem);
+  if (isRemoval(change)) checkConfirmation(request, nameOf(choice.old!));
+  // The dry run comes first, because its error is more specific.
+  checkEffect(request, effectOf(await services.managed.change(change, true)));
+  const view = services.status.view(call);
   const [{ text: command }] = changeCommands(request, change);
-  await request.services.managed.change(change);
+  const plan = await services.managed.change(change);
   const to = progressAddress(change, choice.old?.id);
   if (change.add === change.remove) return { kind: "done", to, command };
-  return { kind: "done", to, command, notice: { tone: "ok", text: `Requested: ${changeTitle(change)}` } };
+  const outcome = succeeded(to, `Requested: ${changeTitle(change)}`, { text: command });
+  const isLeaving = choice.old?.id === view.self && plan.removesFirst && !plan.isPaused;
+  if (!isLeaving || !(await services.overview.isRemovedWithin(removalWaitMs))) return outcome;
+  const result = `The intended size is ${plan.size}. ${nameOf(choice.old!)} cannot rejoin until you add it again.`;
+  return { ...outcome, lastPage: removedContent(request, view, result, <Tasks of={plan.finish} />) };
 }
 
 /** A member that has not started has no row, and so no Remove. */
@@ -189,9 +209,12 @@ export const cancelAddition: Page = {
   ...cancelRoute,
   render(request) {
     const title = "Cancel addition";
-    if (!isManaged(request.services.status.view(request.call))) return notManaged(title);
+    const view = request.services.status.view(request.call);
+    if (!isManaged(view)) return notManaged(title);
     const remove = request.query.text("name") ?? "";
     const name = plainText(remove);
+    if (!view.managed!.expected.some((one) => one.name === remove))
+      return nothingToDo(title, `${name} is not being added.`);
     const body = (
       <Confirmed
         request={request}

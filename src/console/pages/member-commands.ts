@@ -5,6 +5,10 @@ import { type Command, shellQuoted } from "../components/values";
 import { isSilent } from "../words";
 import { type Connection, ctl } from "./keys/commands";
 
+export function idOf({ id }: Pick<MemberView, "id">): bigint {
+  return BigInt(`0x${id}`);
+}
+
 /** The member's name if that identifies it and needs no quoting in a shell or URL. Otherwise its id. */
 export function memberArgument({ members }: Pick<ClusterView, "members">, { id, name }: MemberView): string {
   const isUnique = members.filter((other) => other.name === name).length === 1;

@@ -4,13 +4,12 @@
  * be opened on any member.
  */
 import { Problem } from "../../api/http/problem";
-import { isLoopbackUrl } from "../../base/net/loopback";
 import { plural } from "../../base/text/format";
 import type { MachineTask } from "../../service/managed/machine-tasks";
 import type { NamedChange } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { isFresh } from "../../service/status/member-state";
-import { Empty, NoticeBox } from "../components/boxes";
+import { Empty } from "../components/boxes";
 import { LinkButton } from "../components/button";
 import { Live } from "../components/live";
 import { ProseParagraph } from "../components/prose";
@@ -19,10 +18,11 @@ import { Commands, CommandsSection } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page, PageRequest } from "../page";
 import { address } from "../query";
-import { lagOf, nameOf, plainText } from "../words";
+import { lagOf, plainText } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { isManaged, PausedNotice, progressAddress, Waiting } from "./managed";
 import { Feed } from "./members";
+import { OwnConsoleNotice } from "./own-removal";
 import { notManaged } from "./scale";
 
 export function changeTitle({ add, remove }: NamedChange): string {
@@ -30,31 +30,7 @@ export function changeTitle({ add, remove }: NamedChange): string {
   return plainText(add === remove ? `Replace ${remove}` : `Replace ${remove} with ${add}`);
 }
 
-/** For a change that removes the member that serves the page. */
-export function OwnConsoleNotice({
-  view,
-  path,
-}: {
-  readonly view: ClusterView;
-  readonly path: string;
-}): Html {
-  const [link] = view.members
-    .filter((member) => member.id !== view.self && !member.learner && isFresh(member))
-    .flatMap((member) =>
-      member.clientUrls
-        .filter(
-          (url) => /^https?:/.test(url) && (!isLoopbackUrl(url) || member.peerUrls.every(isLoopbackUrl)),
-        )
-        .map((url) => <a href={url + path}>{`open this page on ${nameOf(member)}`}</a>),
-    );
-  return (
-    <NoticeBox tone="warn" title="This page is served by the member being removed">
-      <p>To follow the change to the end, {link ?? "open the console on another member"}.</p>
-    </NoticeBox>
-  );
-}
-
-function Tasks({ of }: { readonly of: readonly MachineTask[] }): Html {
+export function Tasks({ of }: { readonly of: readonly MachineTask[] }): Html {
   return (
     <>
       {of.map(({ text, command }) => (
@@ -121,7 +97,7 @@ function stagesOf(request: PageRequest, view: ClusterView, change: NamedChange):
   const voters = view.members.filter(({ learner }) => !learner);
   const result = [
     add !== undefined && `${add} is a voting member.`,
-    isRemoval && `${remove} was removed, and stays out until you add it again.`,
+    isRemoval && `${remove} was removed, and cannot rejoin until you add it again.`,
     `Reachable: ${voters.filter(isFresh).length} of ${plural(voters.length, "voting member")}.`,
   ];
   const body = (
@@ -167,7 +143,9 @@ function Progress({
     isPending && change.remove !== undefined && request.services.managed.nameOf(view.self) === change.remove;
   return (
     <>
-      {isLeaving && <OwnConsoleNotice view={view} path={progressAddress(change, view.self)} />}
+      {isLeaving && (
+        <OwnConsoleNotice request={request} view={view} path={progressAddress(change, view.self)} />
+      )}
       {isPending && managed.isPaused && <PausedNotice />}
       {isPending && <Waiting managed={{ ...managed, waiting }} />}
       <div>

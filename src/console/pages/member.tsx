@@ -1,7 +1,6 @@
 /** @jsxImportSource #console */
 /** The page of one member: its state, its replication and its settings. */
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
-import { startWords } from "../../service/deployment/settings";
 import type { MemberStatus } from "../../service/status/member-status";
 import { comparableSettings, type Setting } from "../../service/deployment/settings";
 import { Problem } from "../../api/http/problem";
@@ -22,7 +21,7 @@ import {
   Time,
 } from "../components/values";
 import type { Child, Html } from "../html";
-import { isSecure, memberFlags, modelOf } from "../member-flags";
+import { memberFlags, modelOf } from "../member-flags";
 import type { Page, PageRequest, StoreAccess } from "../page";
 import { bytesOf, countOf, spanOf, written } from "../../base/text/format";
 import { followerOf, isFresh, lagWarningMs } from "../../service/status/member-state";
@@ -36,12 +35,12 @@ import {
   roleText,
   skewText,
   silence,
-  modelUrlsOf,
 } from "../words";
 import { curl, keelson } from "./keys/commands";
 import { memberArgument } from "./member-commands";
 import { isManaged } from "./managed";
 import { Feed, MemberStateWords, milliseconds, tripTo } from "./members";
+import { clientUrlsOf } from "./new-member";
 import type { LogLine } from "../../service/status/recent-log";
 import { memberPlots } from "../components/member-plots";
 import { slowRequestsOf } from "./activity";
@@ -184,7 +183,7 @@ function Actions({ member: shown, view }: { readonly member: MemberView; readonl
           href={`${path}/replace`}
           kind={view.leader === undefined ? "secondary" : "primary"}
         >{`Replace ${nameOf(shown)}`}</LinkButton>
-      ) : shown.learner ? (
+      ) : shown.name === "" ? undefined : shown.learner ? (
         <LinkButton href={`${path}/promote`} kind="primary">
           {`Promote ${nameOf(shown)}`}
         </LinkButton>
@@ -238,8 +237,7 @@ function Silence({ member: shown, view }: Omit<Shown, "nowMs">): Html {
 /** The command that starts an added member with an empty data directory. */
 function startCommand(request: PageRequest, view: ClusterView, added: MemberView): string {
   const name = request.query.text("name") ?? added.expectedName ?? "NAME";
-  const scheme = isSecure(modelUrlsOf(view, request.origin).clientUrl) ? "https" : "http";
-  const clientUrl = request.query.text("client") ?? `${scheme}://ADDRESS:2379`;
+  const clientUrl = request.query.text("client") ?? clientUrlsOf(view, added);
   const cluster = [
     ...view.members
       .filter((one) => one.id !== added.id && one.name !== "")
@@ -249,7 +247,7 @@ function startCommand(request: PageRequest, view: ClusterView, added: MemberView
   const peerUrls = added.peerUrls.join(",");
   const model = modelOf(view, request);
   return [
-    `${startWords(model.settings)} --name ${shellQuoted(name)} --data-dir ${shellQuoted(`${name}.keelson`)}`,
+    `keelson --name ${shellQuoted(name)} --data-dir ${shellQuoted(`${name}.keelson`)}`,
     `--initial-cluster-state existing --initial-cluster ${shellQuoted(cluster)}`,
     `--listen-peer-urls ${shellQuoted(listenUrls(peerUrls))} --initial-advertise-peer-urls ${shellQuoted(peerUrls)}`,
     `--listen-client-urls ${shellQuoted(listenUrls(clientUrl))} --advertise-client-urls ${shellQuoted(clientUrl)}`,
@@ -382,7 +380,7 @@ const logColumns = (nowMs: number): readonly Column<LogLine>[] => [
 function Addresses({ member: { id, peerUrls, clientUrls } }: { readonly member: MemberView }): Html {
   return (
     <Section title="Addresses">
-      <Facts>
+      <Facts class="list narrow-page addresses">
         <Fact label="Member ID">
           <Mono text={id} copy />
         </Fact>
@@ -439,7 +437,17 @@ async function settingsOf(
 /** The column for differences is only shown when there are any. */
 const settingColumns = (differ: boolean): readonly Column<SettingRow>[] => [
   { head: "Setting", names: true, cell: ({ name }) => <code>{name}</code> },
-  { head: "Value", priority: 1, cell: ({ value }) => <code>{plainText(value)}</code> },
+  {
+    head: "Value",
+    priority: 1,
+    cell: ({ value }) => (
+      <code>
+        {plainText(value)
+          .split(/(?<=,)/)
+          .map((item, at) => [at > 0 && <wbr />, item])}
+      </code>
+    ),
+  },
   {
     head: "Source",
     cell: ({ from }) => (from === undefined ? <span class="muted">default</span> : <code>{from}</code>),

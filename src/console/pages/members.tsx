@@ -16,17 +16,31 @@ import { Amount, CommandsSection, Meter } from "../components/values";
 import type { Child, Html } from "../html";
 import type { Page } from "../page";
 import { bytesOf, millisecondsOf, plural } from "../../base/text/format";
-import { freeName, isSilent, lagOf, nameOf, plainText, roleText, shortName, silence } from "../words";
+import { freeNames, isSilent, lagOf, nameOf, plainText, roleText, shortName, silence } from "../words";
 import { JoinCommands } from "../components/join";
 import { curl, keelson } from "./keys/commands";
 import { isManaged, ManagedSection } from "./managed";
 
 const unknown = <span class="unknown">–</span>;
 
-/**
- * The button to add a member. If a member is unreachable, a button to replace that member is offered, because the
- * leader would refuse to add a member. A managed cluster can add one at any time.
- */
+/** What to do before another member is added: replace one that is unreachable, or finish with a learner. */
+function nextStepOf(view: ClusterView): { readonly text: string; readonly href: string } | undefined {
+  // Without a leader, the change would fail. Also, a silent member may be healthy, while this member is cut off.
+  if (view.leader === undefined) return undefined;
+  const silent = view.members.find(isSilent);
+  if (silent !== undefined)
+    return { text: `Replace ${nameOf(silent)}`, href: `/ui/members/${silent.id}/replace` };
+  if (isManaged(view)) return undefined;
+  const unstarted = view.members.find(({ name }) => name === "");
+  if (unstarted !== undefined)
+    return { text: `Start ${nameOf(unstarted)}`, href: `/ui/members/${unstarted.id}` };
+  const learner = view.members.find(isPromotable);
+  return learner && { text: `Promote ${nameOf(learner)}`, href: `/ui/members/${learner.id}/promote` };
+}
+
+const isPromotable = (member: MemberView): boolean => member.learner && member.name !== "" && isFresh(member);
+
+/** The button to add a member, and before it the next step if there is one. */
 export function GrowButton({
   view,
   isMain = true,
@@ -34,20 +48,17 @@ export function GrowButton({
   readonly view: ClusterView;
   readonly isMain?: boolean;
 }): Html {
-  // Offer to replace a member only while a leader is known. Without a leader, the replacement would fail. Also, the
-  // silent member may be healthy, while this member is cut off.
-  const silent = view.leader === undefined || isManaged(view) ? undefined : view.members.find(isSilent);
+  const next = nextStepOf(view);
   return (
     <Live id="grow" class="actions" still>
-      {silent !== undefined && (
-        <LinkButton
-          href={`/ui/members/${silent.id}/replace`}
-          kind="primary"
-        >{`Replace ${nameOf(silent)}`}</LinkButton>
+      {next !== undefined && (
+        <LinkButton href={next.href} kind="primary">
+          {next.text}
+        </LinkButton>
       )}
       <LinkButton
         href="/ui/members/add"
-        kind={silent === undefined && isMain ? "primary" : "secondary"}
+        kind={next === undefined && isMain ? "primary" : "secondary"}
         reason={
           view.verdict.kind === "no-quorum" ? "Membership cannot be changed without a quorum" : undefined
         }
@@ -146,7 +157,7 @@ export const members: Page = {
               lead="Run this command on another machine, replacing ADDRESS. The member joins as a learner and is promoted automatically once it has caught up."
             >
               <Live id="join" as="div" still>
-                <JoinCommands view={view} request={request} names={[freeName(view)]} />
+                <JoinCommands view={view} request={request} names={freeNames(view, 1)} />
               </Live>
             </Section>
           )}
@@ -336,7 +347,7 @@ function columnsOf(view: ClusterView): readonly Column<MemberView>[] {
     },
     actionsColumn((member) => (
       <span class="row-actions">
-        {member.learner && !isManaged(view) && (
+        {isPromotable(member) && !isManaged(view) && (
           <LinkButton href={`/ui/members/${member.id}/promote`}>Promote</LinkButton>
         )}
         {(isManaged(view) || view.members.length > 1) && (

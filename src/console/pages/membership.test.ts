@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { checkedPeerUrls } from "../../base/net/peer-url";
-import { peerUrlsOf } from "./membership";
+import { peerUrlsOf } from "./new-member";
 
 test.each([
   "https://db-4:443",

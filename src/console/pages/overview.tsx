@@ -5,7 +5,7 @@ import { isFreezeAlarm } from "../../base/domain/migration-freeze";
 import { replaceAdvice } from "../../service/deployment/advice";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { isProblem } from "../../service/status/conditions/list";
-import { isInDataDirectory, type LastBackup } from "../../service/snapshots/last-backup";
+import { isUnrestorable, type LastBackup } from "../../service/snapshots/last-backup";
 import type { MemberStatus, Posture } from "../../service/status/member-status";
 import { Disclosure, NoticeBox, Section } from "../components/boxes";
 import { Drawing } from "../components/drawing";
@@ -24,7 +24,7 @@ import { slowRequestMs } from "../../service/status/slowness";
 import { clientUrlOf, nameOfId, plainText, skewText } from "../words";
 import { Conditions } from "./conditions";
 import { FullIn } from "./space/forecast";
-import { AddTwo, FirstSteps, isLocalMember } from "./first-steps";
+import { FirstSteps, isLocalMember, MoreMembers } from "./first-steps";
 import { curl, keelson } from "./keys/commands";
 import { LostQuorum } from "./lost-quorum";
 import { ctlCommand, memberCommand } from "./member-commands";
@@ -103,7 +103,9 @@ export const overview: Page = {
             </Section>
             <Events view={view} nowMs={request.nowMs} />
           </div>
-          <AddTwo view={view} request={request} />
+          <Live id="more-members" as="div" still>
+            <MoreMembers view={view} request={request} />
+          </Live>
           <MembersTable view={view} columns={memberColumns(view)} />
           <Warnings of={view.conditions} at="members" />
           <Data view={view} nowMs={request.nowMs} />
@@ -325,12 +327,18 @@ function Data({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: num
 /** The page that lists the copy. No page lists a snapshot that a client has downloaded. */
 function pageOfCopy(last: LastBackup): string | undefined {
   if (last.scheduled === true) return "/ui/backups";
-  return isInDataDirectory(last) ? "/ui/snapshots" : undefined;
+  return last.inDataDirectory ? "/ui/snapshots" : undefined;
 }
 
 function LastBackupWords({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
   const { lastBackup: last, backupSchedule } = view;
   const isWarning = hasProblem(view, "backup");
+  if (isUnrestorable(view))
+    return (
+      <>
+        {marked("not restorable", true)}, <a href="/ui/backups">see Backups</a>
+      </>
+    );
   if (last === undefined)
     return (
       <>
@@ -414,28 +422,36 @@ function PostureWords({ of, needsUser }: { readonly of: Posture; readonly needsU
   );
 }
 
-function Events({ view, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
+const newestEvents = 4;
+
+function Events({ view: { events }, nowMs }: { readonly view: ClusterView; readonly nowMs: number }): Html {
+  const listOf = (shown: ClusterView["events"]): Child => (
+    <ol class="events" data-wait>
+      {shown.map(({ atMs, tone, text }) => (
+        <li>
+          <Time atMs={atMs} nowMs={nowMs} coarse />
+          {tone === "muted" ? (
+            <span class="state plain">
+              <Icon name="circle" />
+              {plainText(text)}
+            </span>
+          ) : (
+            <State tone={tone}>{plainText(text)}</State>
+          )}
+        </li>
+      ))}
+    </ol>
+  );
   return (
     <Section title="Events">
       <Live id="events" as="div" still>
-        {view.events.length === 0 ? (
+        {events.length === 0 ? (
           <p class="muted">No events since the members started.</p>
         ) : (
-          <ol class="events recent-events" tabindex="0" aria-label="Events" data-wait>
-            {view.events.map(({ atMs, tone, text }) => (
-              <li>
-                <Time atMs={atMs} nowMs={nowMs} coarse />
-                {tone === "muted" ? (
-                  <span class="state plain">
-                    <Icon name="circle" />
-                    {plainText(text)}
-                  </span>
-                ) : (
-                  <State tone={tone}>{plainText(text)}</State>
-                )}
-              </li>
-            ))}
-          </ol>
+          listOf(events.slice(0, newestEvents))
+        )}
+        {events.length > newestEvents && (
+          <Disclosure summary="Earlier events">{listOf(events.slice(newestEvents))}</Disclosure>
         )}
       </Live>
     </Section>

@@ -2,16 +2,17 @@
 /** Protected prefixes: their list, and the forms that add and remove one. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../base/bytes";
 import { isRefusal } from "../../base/errors";
-import { wildcardWarning } from "../../base/text/wildcard";
 import { confirmationOf } from "../../service/safeguards/protection";
 import { Empty, Section } from "../components/boxes";
 import { Button } from "../components/button";
 import { Form, TextField } from "../components/form";
+import { prefixWarning } from "../components/prefix-warning";
 import { actionsColumn, Table } from "../components/table";
 import { type Command, CommandsSection, Mono } from "../components/values";
 import { succeeded } from "../outcome";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { address } from "../query";
+import { fieldProblem } from "../refusal";
 import { countOf } from "../../base/text/format";
 import { plainLine } from "../../values/visible";
 import { curl, keelson, keelsonWith } from "./keys/commands";
@@ -26,12 +27,11 @@ function command(request: PageRequest, verb: "add" | "remove", prefix: Uint8Arra
   );
 }
 
-function content(request: PageRequest, typed: string, problem?: string): PageContent {
+function content(request: PageRequest, typed: string): PageContent {
   const { services, call } = request;
   const prefixes = services.protection.list(call);
   return {
     title: "Protected prefixes",
-    status: problem === undefined ? 200 : 422,
     body: (
       <>
         <div class="stack">
@@ -89,7 +89,6 @@ function content(request: PageRequest, typed: string, problem?: string): PageCon
             <TextField
               label="Prefix"
               name="prefix"
-              problem={problem}
               help="Applications that delete ranges in this prefix will get an error."
               value={typed}
               mono
@@ -139,10 +138,10 @@ const add: Action = {
         prefix.length === 0
           ? "Enter a prefix, such as /registry/."
           : "The prefix is too long. Enter a shorter one.";
-      return { kind: "page", content: content(request, form.text("prefix") ?? "", problem) };
+      throw fieldProblem("prefix", problem);
     }
     const text = `${plainLine(prefix, 80)} is now protected`;
-    const warning = wildcardWarning(toBinaryString(prefix));
+    const warning = prefixWarning(request, toBinaryString(prefix));
     return succeeded("/ui/protected", text, command(request, "add", prefix), warning);
   },
 };

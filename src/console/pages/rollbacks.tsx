@@ -5,10 +5,10 @@
  */
 import { fromBinaryString, toBinaryString } from "../../base/bytes";
 import { secondsText } from "../../base/text/format";
-import { refuse } from "../../base/errors";
+import { Problem } from "../../api/http/problem";
 import { formatTime } from "../../base/text/time";
-import type { Rollback } from "../../service/safeguards/rollbacks";
-import { Empty, NoticeBox } from "../components/boxes";
+import { canceledRollbacksWarnings, type Rollback } from "../../service/safeguards/rollbacks";
+import { Empty, NoticeBox, Warnings } from "../components/boxes";
 import { Button } from "../components/button";
 import { Form } from "../components/form";
 import { Live } from "../components/live";
@@ -40,6 +40,26 @@ function endCommand(request: PageRequest, how: "keep" | "roll-back", { revision 
 export function pendingRollback({ services, call }: PageRequest, keyBytes: Uint8Array): Rollback | undefined {
   const key = toBinaryString(keyBytes);
   return services.rollbacks.list(call).find((one) => one.key === key);
+}
+
+/** Says in a preview that its write cancels pending rollbacks. `affects` gets keys as binary strings. */
+export function RollbackWarning({
+  request: { services, call },
+  affects,
+}: {
+  readonly request: PageRequest;
+  readonly affects: (key: string) => boolean;
+}): Html {
+  return (
+    <Warnings
+      of={canceledRollbacksWarnings(
+        services.rollbacks
+          .list(call)
+          .map(({ key }) => key)
+          .filter(affects),
+      )}
+    />
+  );
 }
 
 /**
@@ -159,7 +179,10 @@ export const endRollback: Action = {
     const rollback = services.rollbacks
       .list(call)
       .find(({ revision }) => String(revision) === form.text(how));
-    if (rollback === undefined) throw refuse("rollbackNotFound");
+    if (rollback === undefined)
+      throw new Problem("not-found", "The rollback of that change is no longer pending.", {
+        fix: "It was kept, rolled back, or replaced by a newer change. Check the key's history.",
+      });
     const revision = await services.rollbacks.end(BigInt(rollback.revision), how, call);
     const key = fromBinaryString(rollback.key);
     const name = plainLine(key, 80);

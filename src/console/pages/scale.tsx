@@ -1,5 +1,6 @@
 /** @jsxImportSource #console */
 /** Pages that scale, pause and resume a managed cluster. Each first shows its effect. */
+import { refuse } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import type { Losses } from "../../service/managed/managed";
 import {
@@ -11,20 +12,22 @@ import {
 } from "../../service/managed/state";
 import type { ClusterView } from "../../service/status/cluster-status";
 import { type Preview, quorumView } from "../../service/status/overview";
-import { Empty, NoticeBox, Section } from "../components/boxes";
+import { Empty, NoticeBox } from "../components/boxes";
 import { Button, LinkButton } from "../components/button";
 import { Confirmed } from "../components/confirmed";
 import { QueryForm, TextField } from "../components/form";
 import { QuorumChange } from "../components/quorum";
-import type { Command } from "../components/values";
 import type { Html } from "../html";
+import { succeeded } from "../outcome";
 import type { Action, Page, PageContent, PageRequest } from "../page";
 import { isFresh } from "../../service/status/member-state";
+import { stripTarget } from "../shell";
 import { nameOf, plainText } from "../words";
 import { keelson } from "./keys/commands";
 import { isManaged, PausedNotice, StartCommands, Waiting } from "./managed";
+import { checkConfirmation, checkEffect, Entered, nothingToDo, ShownEffect, trail } from "./member-previews";
+import { removalWaitMs, removedContent } from "./own-removal";
 
-const trail = [{ text: "Members", href: "/ui/members" }];
 const back = "/ui/members";
 const route = { section: "members", permission: "root" } as const;
 
@@ -42,6 +45,8 @@ function sizeOf(text: string): number | undefined {
   const size = /^\d{1,2}$/.test(text.trim()) ? Number(text) : 0;
   return size >= 1 && size <= clusterSizeMax ? size : undefined;
 }
+
+const isWrong = (typed: string | undefined): boolean => typed !== undefined && sizeOf(typed) === undefined;
 
 /** The quorum before and after. Members that are still to join are assumed to answer. */
 export function quorumPreview(
@@ -67,6 +72,11 @@ export function quorumPreview(
   if (after.spare < 0) problems.unshift(`The change would wait until ${down.join(", ")} can be reached.`);
   else if (down.length > 0) problems.unshift(downWarning(down));
   return { before, after, needed: [], problems: [...problems, ...losses.map((text) => plainText(text))] };
+}
+
+/** The parts of a plan that a confirmation agrees to. */
+export function effectOf(plan: Omit<ScalePlan, "adds"> & { readonly removesFirst?: boolean }): object {
+  return [plan.previousSize, plan.size, plan.removes, plan.removesFirst, plan.isPaused];
 }
 
 function ScaleEffect({
@@ -119,69 +129,66 @@ function ScaleEffect({
   );
 }
 
+function ScaleForm({ size, typed }: { readonly size: number; readonly typed: string | undefined }): Html {
+  return (
+    <div class="narrow-page">
+      <QueryForm action="/members/scale">
+        <TextField
+          label="Intended size"
+          name="size"
+          width={4}
+          required
+          value={typed ?? size}
+          problem={isWrong(typed) ? `Enter an integer from 1 to ${clusterSizeMax}.` : undefined}
+          help={`Currently ${size}. Scaling down removes the members whose names sort last.`}
+        />
+        <Button kind="primary">Preview</Button>
+      </QueryForm>
+    </div>
+  );
+}
+
 /** `typed` is the size that the reader has entered, if any. */
-export async function scaleContent(
-  request: PageRequest,
-  typed: string | undefined,
-  confirmProblem?: string,
-): Promise<PageContent> {
+export async function scaleContent(request: PageRequest, typed: string | undefined): Promise<PageContent> {
   const title = "Scale cluster";
   const view = request.services.status.view(request.call);
   if (!isManaged(view)) return notManaged(title);
-  const size = typed === undefined ? undefined : sizeOf(typed);
-  const isWrong = typed !== undefined && size === undefined;
-  const plan = size === undefined ? undefined : await request.services.managed.plan(size);
-  const commands: readonly Command[] = [
-    keelson(request, `scale ${size}`),
-    { tool: "curl", text: `curl -X PUT ${request.origin}/api/v1/managed/size --json '{"size":${size}}'` },
-  ];
-  return {
-    title,
-    trail,
-    status: isWrong || confirmProblem !== undefined ? 422 : 200,
-    body: (
-      <>
-        <div class="narrow-page">
-          <QueryForm action="/members/scale">
-            <TextField
-              label="Intended size"
-              name="size"
-              width={4}
-              required
-              value={typed ?? view.managed!.size}
-              problem={isWrong ? `Enter an integer from 1 to ${clusterSizeMax}.` : undefined}
-              help={`Currently ${view.managed!.size}. Scaling down removes the members whose names sort last.`}
-            />
-            <Button kind={plan === undefined ? "primary" : "secondary"}>Preview</Button>
-          </QueryForm>
-        </div>
-        {plan !== undefined && (
-          <Section title="Preview">
-            <Confirmed
-              request={request}
-              action="/members/scale"
-              verb={`Scale to ${plan.size}`}
-              danger={plan.removes.length > 0}
-              back={back}
-              commands={commands}
-              effect={<ScaleEffect request={request} view={view} plan={plan} />}
-            >
-              <input type="hidden" name="size" value={plan.size} />
-              {plan.removes.length > 0 && (
-                <TextField
-                  label={`Type ${plan.size} to confirm`}
-                  name="confirm"
-                  width={4}
-                  required
-                  problem={confirmProblem}
-                />
-              )}
-            </Confirmed>
-          </Section>
-        )}
-      </>
-    ),
-  };
+  const size = sizeOf(typed ?? "");
+  if (size === undefined || request.query.has("edit"))
+    return {
+      title,
+      trail,
+      status: isWrong(typed) ? 422 : 200,
+      body: <ScaleForm size={view.managed!.size!} typed={typed} />,
+    };
+  const plan = await request.services.managed.plan(size);
+  if (size === plan.previousSize && plan.removes.length === 0)
+    return nothingToDo(title, `The intended size is already ${size}.`);
+  const facts = { "Intended size": `${size}, currently ${plan.previousSize}` };
+  const body = (
+    <Confirmed
+      request={request}
+      action="/members/scale"
+      verb={`Scale to ${size}`}
+      danger={plan.removes.length > 0}
+      back={back}
+      commands={[
+        keelson(request, `scale ${size}`),
+        { tool: "curl", text: `curl -X PUT ${request.origin}/api/v1/managed/size --json '{"size":${size}}'` },
+      ]}
+      effect={[
+        <Entered facts={facts} path="/members/scale" fields={{ size }} />,
+        <ScaleEffect request={request} view={view} plan={plan} />,
+      ]}
+    >
+      <input type="hidden" name="size" value={size} />
+      <ShownEffect of={effectOf(plan)} />
+      {plan.removes.length > 0 && (
+        <TextField label={`Type ${size} to confirm`} name="confirm" width={4} required />
+      )}
+    </Confirmed>
+  );
+  return { title, trail, body, liveFrom: stripTarget };
 }
 
 const scalePage: Page = {
@@ -197,17 +204,23 @@ const scaleAction: Action = {
   memory: "small",
   async run(request) {
     const { form, services } = request;
-    const typed = form.text("size") ?? "";
-    const size = sizeOf(typed);
-    if (size === undefined) return { kind: "page", content: await scaleContent(request, typed) };
-    const { removes } = await services.managed.plan(size);
-    if (removes.length > 0 && form.text("confirm")?.trim() !== String(size)) {
-      const problem = `Type ${size} to confirm the removal. Nothing was changed.`;
-      return { kind: "page", content: await scaleContent(request, typed, problem) };
-    }
-    const command = keelson(request, `scale ${size}`).text;
+    const size = sizeOf(form.text("size") ?? "");
+    if (size === undefined) throw refuse("badClusterSize");
+    const plan = await services.managed.plan(size);
+    const { removes, isPaused } = plan;
+    checkEffect(request, effectOf(plan));
+    if (removes.length > 0) checkConfirmation(request, String(size));
+    const view = services.status.view(request.call);
+    const members = view.members.filter(({ id, name }) => !removes.includes(name || id));
+    const outcome = succeeded(back, `Intended size set to ${size}`, keelson(request, `scale ${size}`));
     await services.managed.scale(size);
-    return { kind: "done", to: back, command, notice: { tone: "ok", text: `Intended size set to ${size}` } };
+    const isLeaving = !isPaused && !members.some(({ id }) => id === view.self);
+    if (!isLeaving || !(await services.overview.isRemovedWithin(removalWaitMs))) return outcome;
+    const staying = [...members, ...view.members.filter(({ id }) => id === view.self)];
+    return {
+      ...outcome,
+      lastPage: removedContent(request, { ...view, members: staying }, `The intended size is ${size}.`),
+    };
   },
 };
 
@@ -226,8 +239,12 @@ const switches = {
 } as const;
 const verbs = ["pause", "resume"] as const;
 
+function resumeEffectOf({ size, members }: ManagedState) {
+  return { size, leaving: members.filter(({ state }) => state === "leaving").map(({ name }) => name) };
+}
+
 function ResumeEffect({ managed }: { readonly managed: ManagedState }): Html {
-  const leaving = managed.members.filter(({ state }) => state === "leaving").map(({ name }) => name);
+  const { leaving } = resumeEffectOf(managed);
   return (
     <>
       {leaving.length > 0 && (
@@ -249,6 +266,11 @@ const switchPage = (verb: (typeof verbs)[number]): Page => ({
     const { title, effect } = switches[verb];
     const view = request.services.status.view(request.call);
     if (!isManaged(view)) return notManaged(title);
+    if (view.managed!.isPaused === (verb === "pause"))
+      return nothingToDo(
+        title,
+        verb === "pause" ? "Managed mode is already paused." : "Managed mode is not paused.",
+      );
     const body = (
       <Confirmed
         request={request}
@@ -265,7 +287,9 @@ const switchPage = (verb: (typeof verbs)[number]): Page => ({
             {verb === "resume" && <ResumeEffect managed={view.managed!} />}
           </>
         }
-      />
+      >
+        {verb === "resume" && <ShownEffect of={resumeEffectOf(view.managed!)} />}
+      </Confirmed>
     );
     return { title, trail, body };
   },
@@ -276,6 +300,7 @@ const switchAction = (verb: (typeof verbs)[number]): Action => ({
   path: `/members/${verb}`,
   memory: "small",
   async run(request) {
+    if (verb === "resume") checkEffect(request, resumeEffectOf(await request.services.managed.read()));
     await request.services.managed.setPaused(verb === "pause");
     const command = keelson(request, `managed ${verb}`).text;
     return { kind: "done", to: back, command, notice: { tone: "ok", text: switches[verb].done } };

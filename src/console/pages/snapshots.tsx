@@ -1,5 +1,7 @@
 /** @jsxImportSource #console */
 /** Pages to take, download, check and delete snapshots on any member. They also show the restore command. */
+import { AgeError } from "../../base/crypto/age/age-error";
+import { parseRecipients, withoutIdentity } from "../../base/crypto/age/keys";
 import { hex16 } from "../../base/ids";
 import { type SnapshotInfo, snapshotOwner, snapshotTimeMs } from "../../service/snapshots/snapshot-info";
 import type { ClusterView } from "../../service/status/cluster-status";
@@ -31,13 +33,14 @@ const answerTimeoutMs = 1_500;
 /** A member whose last status is older than this is not asked for its snapshots. */
 const freshMs = 3_000;
 
+function isSilent({ members, self }: ClusterView, id: string): boolean {
+  return id !== self && members.some((one) => one.id === id && (one.ageMs ?? Infinity) > freshMs);
+}
+
 /** The snapshots of all members that answer. */
 export function listOf({ services, call }: PageRequest): ReturnType<typeof services.snapshots.list> {
-  const { members, self } = services.status.view(call);
-  const silent = new Set(
-    members.filter(({ id, ageMs }) => id !== self && (ageMs ?? Infinity) > freshMs).map(({ id }) => id),
-  );
-  return services.snapshots.list(answerTimeoutMs, (id) => silent.has(id));
+  const view = services.status.view(call);
+  return services.snapshots.list(answerTimeoutMs, (id) => isSilent(view, id));
 }
 
 /** Identifies a snapshot to the reader: "taken at TIME on member m1". Both come from its name, so this works after deletion. */
@@ -99,10 +102,12 @@ const snapshots: Page = {
               label="Member"
               name="member"
               value={view.self}
-              options={view.members.map(({ id }) => ({
-                value: id,
-                text: `${nameOfId(view, id)}${id === view.leader ? " (leader)" : ""}`,
-              }))}
+              options={view.members
+                .filter(({ id }) => !silent.includes(id))
+                .map(({ id }) => ({
+                  value: id,
+                  text: `${nameOfId(view, id)}${id === view.leader ? " (leader)" : ""}`,
+                }))}
             />
             <Button kind="primary" icon="archive">
               Take a snapshot
@@ -183,6 +188,16 @@ async function infoOf({ path, services }: PageRequest): Promise<SnapshotInfo> {
   return info;
 }
 
+function recipientProblem(given: string | undefined): string | undefined {
+  try {
+    if (given !== undefined) parseRecipients(given.split(","));
+    return undefined;
+  } catch (error) {
+    if (error instanceof AgeError) return error.message;
+    throw error;
+  }
+}
+
 const snapshot: Page = {
   ...forRoot,
   path: "/snapshots/:name",
@@ -192,9 +207,12 @@ const snapshot: Page = {
     const { services, nowMs, query } = request;
     const info = await infoOf(request);
     const job = services.jobs.get(query.text("job") ?? "");
+    const recipient = query.text("recipient");
+    const problem = recipientProblem(recipient);
     return {
       title: `Snapshot ${snapshotOrigin(request, info.name)}`,
       trail,
+      ...(problem !== undefined && { status: 422, liveFrom: hrefOf(info) }),
       actions: (
         <>
           <LinkButton href={`${hrefOf(info)}/delete`} icon="trash-2">
@@ -211,9 +229,10 @@ const snapshot: Page = {
             <Fact label="Taken">
               <Time atMs={info.takenAtMs} nowMs={nowMs} />
             </Fact>
-            <Fact label="Revision">{info.revision}</Fact>
+            <Fact label="Revision" help={`Log index ${info.appliedIndex}`}>
+              {info.revision}
+            </Fact>
             <SizeFact label="Size" bytes={info.bytes} />
-            <Fact label="Log index">{info.appliedIndex}</Fact>
             <Fact label="Name">
               <Mono text={info.name} charactersMax={14} copy />
             </Fact>
@@ -262,12 +281,16 @@ const snapshot: Page = {
               <Field
                 label="Recipient"
                 for="recipient"
+                problem={problem}
                 help="An age public key. Separate multiple keys with commas."
               >
                 <div class="actions">
                   <TextInput
                     id="recipient"
                     name="recipient"
+                    value={recipient && withoutIdentity(recipient)}
+                    invalid={problem !== undefined}
+                    autofocus={problem !== undefined}
                     pattern="\s*age1[0-9a-z, ]+"
                     placeholder="age1…"
                     width={34}
@@ -281,7 +304,7 @@ const snapshot: Page = {
           </Section>
           <Section
             title="Restore to a new cluster"
-            lead="The file is in etcd's format, unless it was taken by release 0.1.0. Stop the old members first, so that clients cannot write to both clusters."
+            lead="Stop the old members first, so that clients cannot write to both clusters."
           >
             <Commands
               title="Download the snapshot, create a data directory, and start a member"
@@ -322,9 +345,13 @@ const takeSnapshot: Action = {
   run(request): Outcome {
     const { form, services, call } = request;
     const id = form.text("member") ?? "";
-    if (!services.status.view(call).members.some((member) => member.id === id)) {
+    const view = services.status.view(call);
+    if (!view.members.some((member) => member.id === id))
       throw new Problem("member-not-found", "Member not found.");
-    }
+    if (isSilent(view, id))
+      throw new Problem("conflict", `${nameOfId(view, id)} is unreachable.`, {
+        fix: "Choose another member.",
+      });
     const job = services.jobs.start("snapshot", call, async (context) => {
       const taken = await services.snapshots.take(BigInt(`0x${id}`), context);
       return { name: taken.name, revision: String(taken.revision) };
@@ -413,9 +440,10 @@ const snapshotContent: Page = {
   path: "/snapshots/:name/content",
   memory: "large",
   audited: true,
-  async render(request): Promise<Answer> {
+  async render(request): Promise<Answer | PageContent> {
     const info = await infoOf(request);
     const recipient = request.query.text("recipient");
+    if (recipientProblem(recipient) !== undefined) return snapshot.render(request);
     if (recipient !== undefined) return encryptedSnapshotFile(request.services, info, recipient);
     return snapshotFile(request.services, info, (name) => request.header(name));
   },

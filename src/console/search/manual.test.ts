@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { findTopic, topics } from "../manual";
+import { topics } from "../manual";
 import { searchManual } from "./manual";
 import { fieldOf, keyOf, scoreOf, searchOf } from "./matching";
 
@@ -66,9 +66,6 @@ test("all words must match, at the start of a word", async () => {
   expect(keyOf("Point-in-time restores")).toBe(keyOf("point in time restore"));
 });
 
-test("a page is found by its former names, and no name is used twice", () => {
-  const renamed = { ...topics[0]!, formerNames: ["old"] };
-  expect(findTopic("old", [renamed])).toBe(renamed);
-  const names = topics.flatMap(({ name, formerNames = [] }) => [name, ...formerNames]);
-  expect(new Set(names).size).toBe(names.length);
+test("no two pages have the same name", () => {
+  expect(new Set(topics.map(({ name }) => name)).size).toBe(topics.length);
 });

@@ -59,7 +59,10 @@ const ActivityShape = named("Activity", {
   methods: Rows,
   clients: Rows,
   prefixes: Rows,
-  keys: Rows,
+  keys: {
+    ...Rows,
+    description: "The hottest keys. Keys whose counts are within the sampling noise are omitted.",
+  },
   loads: Type.Array(RowShape, {
     description: "Requests grouped by client, method and prefix, most expensive first.",
   }),

@@ -25,7 +25,7 @@ const ResultShape = named("ApplyResult", {
   warnings: Type.Optional(
     Type.Array(Type.String(), {
       description:
-        "What the members' flags lack for the backups. In a dry run, also what can make an edit of `--apply-file` wait.",
+        "Warnings about missing backup flags. A dry run also lists the objects that a rollout with `--apply-file` would delete.",
     }),
   ),
 });
@@ -60,11 +60,8 @@ export const applySetup = operation({
     try {
       const wanted = readSetup(new Field(jsonSource, request.body.setup, "setup"), undefined);
       const probe = backups.probe.bind(backups);
-      const outcome = await setup.apply(wanted, { dryRun, prune, probe }, request.call());
-      const warnings = [
-        ...(outcome.warnings ?? []),
-        ...(await backups.emptyStartWarnings(wanted.backup?.to ?? [])),
-      ];
+      const { warnings, ...outcome } = await setup.apply(wanted, { dryRun, prune, probe }, request.call());
+      warnings.push(...(await backups.emptyStartWarnings(wanted.backup?.to ?? [])));
       return json(200, { dryRun, ...outcome, ...(warnings.length > 0 && { warnings }) });
     } catch (error) {
       if (error instanceof BadSchedule) throw new Problem("bad-body", `backup.${error.message}.`);

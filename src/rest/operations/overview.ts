@@ -41,8 +41,8 @@ export const OverviewMemberShape = named("OverviewMember", {
   id: HexId,
   name: field.text("Empty until the member has started."),
   learner: Type.Boolean(),
-  role: Type.Optional(oneOf(Object.keys(roleLabels) as MemberRole[])),
-  state: Type.Optional(oneOf(Object.keys(stateLabels) as MemberState[])),
+  role: oneOf(Object.keys(roleLabels) as MemberRole[]),
+  state: oneOf(Object.keys(stateLabels) as MemberState[]),
   fenced: field.optionalBoolean("True if the member is out of service because its data differs."),
   peerUrls: Texts,
   clientUrls: Texts,
@@ -64,7 +64,7 @@ export const OverviewMemberShape = named("OverviewMember", {
       fsyncP99Ms: orNull(Type.Number(), "Measured over the last minute."),
       reaches: Type.Array(HexId, { description: "Members that this member is connected to." }),
       openWithoutTls: field.boolean("True if remote clients can connect without TLS."),
-      encryption: Type.Optional(EncryptionShape),
+      encryption: EncryptionShape,
     }),
     "Null if the member is unreachable.",
   ),
@@ -79,7 +79,7 @@ export const OverviewMemberShape = named("OverviewMember", {
         named("CertificateEnd", {
           file: Type.String(),
           expiresAt: Time,
-          ofClient: Type.Optional(Type.Boolean()),
+          ofClient: Type.Boolean(),
         }),
       ),
       sharedCa: Type.Optional(
@@ -147,7 +147,7 @@ const OverviewShape = named("Overview", {
   leader: orNull(HexId),
   term: Decimal,
   revision: Decimal,
-  featureLevel: field.optionalInteger(
+  featureLevel: field.integer(
     "Feature level of the cluster. Increases when all members support a higher level.",
   ),
   compactedRevision: orNull(Decimal),
@@ -155,7 +155,7 @@ const OverviewShape = named("Overview", {
   verdict: named("Verdict", {
     kind: oneOf(verdictKinds),
     word: field.text("Short name of the state. Stable across releases."),
-    label: field.optionalText("Name of the state for display. May change between releases."),
+    label: field.text("Name of the state for display. May change between releases."),
     singleMember: field.optionalBoolean(
       "True if the cluster is a single member on loopback and has no other problem. In that case, `kind` " +
         "is `at-risk`.",
@@ -186,13 +186,13 @@ const OverviewShape = named("Overview", {
       }),
     ),
   }),
-  conditions: field.optionalList(
+  conditions: field.list(
     "The results of all checks. The cluster is not healthy while one has failed or is overdue, unless it is advisory.",
     ConditionShape,
   ),
   members: Type.Array(OverviewMemberShape),
   alarms: Type.Array(named("OverviewAlarm", { type: oneOf(["nospace", "corrupt"] as const), member: HexId })),
-  deployment: Type.Optional(oneOf(deployments)),
+  deployment: oneOf(deployments),
   managed: Type.Optional(ManagedSummaryShape),
   standby: Type.Optional(
     named("OverviewStandby", {
@@ -252,7 +252,7 @@ const OverviewShape = named("Overview", {
       takenAt: Time,
       revision: Decimal,
       place: Type.String(),
-      inDataDirectory: Type.Optional(Type.Boolean()),
+      inDataDirectory: Type.Boolean(),
       scheduled: field.optionalBoolean("True for a backup; omitted if the newest copy is a snapshot."),
     }),
   ),
@@ -264,7 +264,7 @@ const OverviewShape = named("Overview", {
       text: Type.String(),
     }),
   ),
-  events: field.optionalList(
+  events: field.list(
     "Up to 20 recent events, newest first.",
     named("ClusterEvent", {
       time: Time,

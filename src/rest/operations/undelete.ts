@@ -40,6 +40,7 @@ const ListShape = named("DeletionList", {
     named("ListedDeletion", {
       ...deletionProperties,
       keys: field.integer("The number of deleted keys, without pods, events and the like."),
+      missing: field.optionalInteger("The number of deleted keys that have not been recreated."),
       latest: field.boolean(
         "False if there is a later deletion of the same target. Pass `revision` as `at` then.",
       ),
@@ -58,6 +59,19 @@ const DeletionShape = named("Deletion", {
   ...deletionProperties,
   exact: field.boolean(
     "False if no archived log covers the deletion, so that `revision` is that of an earlier backup.",
+  ),
+  omitted: Type.Optional(
+    Type.Array(
+      named("OmittedDeletion", {
+        revision: deletionProperties.revision,
+        time: deletionProperties.time,
+        keys: field.integer("The number of deleted keys."),
+      }),
+      {
+        description:
+          "Earlier deletions that are not undone, largest first. To undo one, pass its `revision` as `at`.",
+      },
+    ),
   ),
 });
 const keyProperties = bytesProperties("key", "The key");
@@ -116,7 +130,15 @@ function startJson({ target, revision, timeMs, writer }: Omit<Deletion, "isExact
   };
 }
 
-const deletionJson = (deletion: Deletion) => ({ ...startJson(deletion), exact: deletion.isExact });
+const deletionJson = (deletion: Deletion) => ({
+  ...startJson(deletion),
+  exact: deletion.isExact,
+  omitted: deletion.omitted?.map(({ revision, timeMs, keys }) => ({
+    revision: String(revision - 1),
+    time: timeJson(timeMs),
+    keys,
+  })),
+});
 
 function targetOf(body: Readonly<Record<string, unknown>> & { readonly namespace?: string }): Target {
   const [key, prefix] = ["key", "prefix"]
@@ -164,6 +186,7 @@ export const undeleteOperations = [
         deletions: rows.map((row) => ({
           ...startJson(row),
           keys: row.keys,
+          missing: row.missing,
           latest: row.isLatest,
           needsTime: row.needsTime,
           command: listedCommandOf(row),
@@ -275,7 +298,11 @@ export const undeleteOperations = [
     async handle(request, { undeletes }) {
       const { path, body } = request;
       if (body.dryRun !== true) return accepted(await undeletes.undelete(path.id, request.call()));
-      const { deletion, ...report } = await undeletes.preview(path.id, body.limit ?? 20, request.call());
+      const {
+        deletion,
+        warnings: _,
+        ...report
+      } = await undeletes.preview(path.id, body.limit ?? 20, request.call());
       return json(200, { deletion: deletionJson(deletion), ...report });
     },
   }),

@@ -80,22 +80,7 @@ export class AuditLog implements Audit {
   }
 
   record({ caller, remote = "" }: Pick<Call, "caller" | "remote">, event: AuditEvent): void {
-    const { error } = event;
-    const isDefinite = (error as { definite?: boolean } | undefined)?.definite === true;
-    const entry: AuditEntry = {
-      time: "",
-      member: "",
-      kind: event.kind ?? (isDenial(error) ? "refusal" : "change"),
-      as: callerWords[caller.kind],
-      user: short(caller.user),
-      ...(caller.subject !== undefined && { subject: short(caller.subject) }),
-      remote,
-      action: short(event.action),
-      ...(event.title !== undefined && { title: short(event.title) }),
-      detail: short(event.detail ?? ""),
-      result: error === undefined ? "ok" : isDefinite ? "refused" : "unknown",
-      ...(error !== undefined && { error: short(messageOf(error)) }),
-    };
+    const entry = entryOf(caller, remote, event);
     const isChange = entry.kind === "change" && entry.result !== "refused";
     if (isChange && (caller.kind !== "user" || this.parts.isRoot(caller.user))) return this.#write(entry);
     this.#cancel ??= this.parts.clock.after(windowMs, () => this.flush());
@@ -114,13 +99,13 @@ export class AuditLog implements Audit {
       return this.#write(entry);
     }
     // Any number of subjects can share a user, so the summary names none.
-    const { subject: _subject, title: _title, ...ofUser } = entry;
+    const { subject: _subject, title: _title, job: _job, ...ofUser } = entry;
     this.#counterOf({
       ...ofUser,
       ...(!isUser && { as: "anonymous", user: "" }),
       remote: !isUser && allowance.isActive(source) ? source : "",
       action: "Various",
-      ...(entry.result === "ok" ? { detail: tooMany } : { detail: "", error: tooMany }),
+      ...(entry.error === undefined ? { detail: tooMany } : { detail: "", error: tooMany }),
     }).count++;
   }
 
@@ -151,6 +136,27 @@ export class AuditLog implements Audit {
   #now(): string {
     return new Date(this.parts.clock.wallMs()).toISOString();
   }
+}
+
+/** The time and the member are added when the entry is written. */
+function entryOf(caller: Call["caller"], remote: string, event: AuditEvent): AuditEntry {
+  const { error } = event;
+  const isDefinite = (error as { definite?: boolean } | undefined)?.definite === true;
+  return {
+    time: "",
+    member: "",
+    kind: event.kind ?? (isDenial(error) ? "refusal" : "change"),
+    as: callerWords[caller.kind],
+    user: short(caller.user),
+    ...(caller.subject !== undefined && { subject: short(caller.subject) }),
+    remote,
+    action: short(event.action),
+    ...(event.title !== undefined && { title: short(event.title) }),
+    detail: short(event.detail ?? ""),
+    result: event.result ?? (error === undefined ? "ok" : isDefinite ? "refused" : "unknown"),
+    ...(event.job !== undefined && { job: event.job }),
+    ...(error !== undefined && { error: short(messageOf(error)) }),
+  };
 }
 
 /** Truncates long text. The result is copied, because `text.slice()` alone would keep the whole string in memory. */

@@ -7,11 +7,11 @@ import { decodeJson } from "../../member/requests/peer-json";
 import { json, peerMethod } from "../../member/requests/peer-method";
 import { checkRoot } from "../auth/permissions";
 import { type AuditLog, NewestEntries } from "./audit-log";
-import { type AuditEntry, auditEntryShape } from "./entry";
+import { type AuditEntry, auditEntryShape, jobResults } from "./entry";
 
 type Host = MemberWith<"cluster" | "state">;
 
-const [required, added] = [Type.String(), Type.Optional(Type.String())];
+const [required, optional] = [Type.String(), Type.Optional(Type.String())];
 export const entriesMethod = peerMethod(
   "audit-entries",
   json(
@@ -19,9 +19,10 @@ export const entriesMethod = peerMethod(
       kind: required,
       text: required,
       before: required,
-      since: added,
-      user: added,
-      result: added,
+      since: optional,
+      user: optional,
+      result: optional,
+      knowsJobs: Type.Optional(Type.Boolean()),
     }),
   ),
   json(Type.Array(auditEntryShape())),
@@ -39,7 +40,7 @@ export interface AuditQuestion {
   readonly text: string;
   /** Only entries before this time. */
   readonly before: string;
-  /** Only entries at or after this time. Members of release 0.2.0 ignore this field and the following ones. */
+  /** Only entries at or after this time. */
   readonly since?: string;
   readonly user?: string;
   readonly result?: string;
@@ -56,6 +57,10 @@ function filterOf({ kind, text, before, since = "", user = "", result = "" }: Au
     (wanted === "" || Object.values(entry).join(" ").toLowerCase().includes(wanted));
 }
 
+function withoutJobResult(entry: AuditEntry): AuditEntry {
+  return jobResults.some((result) => result === entry.result) ? { ...entry, result: "unknown" } : entry;
+}
+
 export class AuditReader {
   #earlier: Promise<readonly AuditEntry[]> | undefined;
 
@@ -67,7 +72,11 @@ export class AuditReader {
     /** Reads the last bytes of a log and its rotated files, oldest first. */
     private readonly readTail: (path: string, bytesMax: number) => Promise<Uint8Array[]>,
   ) {
-    member.calls.answer(entriesMethod, (question) => this.#own(question));
+    member.calls.answer(entriesMethod, async (question) => {
+      const entries = await this.#own(question);
+      // During an upgrade, a member of release 0.8.0 would reject the whole page for a result that it does not know.
+      return question.knowsJobs ? entries : entries.map(withoutJobResult);
+    });
   }
 
   /**
@@ -77,15 +86,15 @@ export class AuditReader {
   async entries(question: AuditQuestion, call: Call, limit = pageEntriesMax) {
     const member = this.member;
     checkRoot(member, call);
-    const answers = await member.calls.callAll(entriesMethod, question, () => this.#own(question));
+    const answers = await member.calls.callAll(entriesMethod, { ...question, knowsJobs: true }, () =>
+      this.#own(question),
+    );
     const silent = answers.flatMap(({ id, name, response }) => (response ? [] : [name || hex16(id)]));
     const entries = answers.flatMap(({ response }) => response ?? []);
-    // Older members ignore some filters, so their entries are filtered here. The cursor is computed before that,
-    // because otherwise the next page could skip entries that those members have not sent yet.
     const page = firstPage(entries, limit);
     const last = page[limit - 1]?.time;
     const before = last !== undefined && last > (question.since ?? "") ? last : undefined;
-    return { entries: page.filter(filterOf(question)), silent, before };
+    return { entries: page, silent, before };
   }
 
   async #own(question: AuditQuestion): Promise<AuditEntry[]> {

@@ -2,7 +2,8 @@
 import { type Static, Type } from "@sinclair/typebox";
 
 export const auditKinds = ["change", "login", "refusal"] as const;
-export const auditResults = ["ok", "refused", "unknown"] as const;
+export const jobResults = ["started", "failed", "canceled"] as const;
+export const auditResults = ["ok", "refused", "unknown", ...jobResults] as const;
 
 export const auditEntryShape = () =>
   Type.Object({
@@ -25,8 +26,13 @@ export const auditEntryShape = () =>
     detail: Type.String({ description: "The arguments of the operation." }),
     result: Type.Union(
       auditResults.map((result) => Type.Literal(result)),
-      { description: '"unknown" means that the change may still take effect, for example after a timeout.' },
+      {
+        description:
+          '"unknown" means that the change may still take effect, for example after a timeout. ' +
+          'A job has two entries: "started", and then "ok", "failed" or "canceled".',
+      },
     ),
+    job: Type.Optional(Type.String({ description: "The ID of the job that this entry belongs to." })),
     error: Type.Optional(Type.String()),
     count: Type.Optional(
       Type.Integer({ description: "In a summary, the number of further events in the last minute." }),

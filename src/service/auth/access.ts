@@ -7,7 +7,6 @@ import type { Identification, MemberView } from "../../api/member-view";
 import type { Permission } from "../../api/methods";
 import { compareBytes } from "../../base/bytes";
 import { refuse, type StoreError } from "../../base/errors";
-import { durableTokensLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import type { AuthTable } from "../../state/auth/auth-table";
 import type { AuthResult } from "../../state/results";
@@ -126,7 +125,7 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     let login = this.#signedLogins.get(claims);
     if (login === undefined) {
       // A token that is bound to the user's password stays valid across unrelated changes to users and roles.
-      const isBound = claims.login !== undefined && this.#hasDurableTokens;
+      const isBound = claims.login !== undefined && this.isRequired;
       if (isBound && claims.login !== loginDigest(state.auth, claims.user)) return undefined;
       login = this.#signingKey!.bind(
         passwordLogin(state, claims.user, isBound ? undefined : claims.authRevision),
@@ -263,17 +262,13 @@ export class Access implements Identification, Pick<MemberView, "refusal"> {
     };
   }
 
-  get #hasDurableTokens(): boolean {
-    return this.isRequired && this.#member.state.featureLevel >= durableTokensLevel;
-  }
-
   async #issue(name: string): Promise<{ token: string; revision: number }> {
     const { auth, revision } = this.#member.state;
     if (this.#jwt !== undefined) {
-      const login = this.#hasDurableTokens ? loginDigest(auth, name) : undefined;
+      const login = this.isRequired ? loginDigest(auth, name) : undefined;
       return { token: this.#jwt.sign(name, auth.revision, login), revision };
     }
-    if (this.#hasDurableTokens) return this.#stored.issue(name, randomLetters());
+    if (this.isRequired) return this.#stored.issue(name, randomLetters());
     const change = {
       case: "login" as const,
       value: { $typeName: "keelson.Login" as const, name, tokenPrefix: randomLetters() },
@@ -367,7 +362,7 @@ export function passwordLogin(
       const { auth } = state;
       if (hasEnded || checkedRevision === auth.revision) return hasEnded;
       checkedRevision = auth.revision;
-      // Below feature level 5 no password revisions are stored, so the hashes are compared too.
+      // The hashes are compared too, which ends the login of a deleted user.
       const current = auth.user(user)?.password;
       const isSame = hash !== undefined && current !== undefined && compareBytes(hash, current) === 0;
       // A migration can lower the auth revision, so a later revocation need not exceed that of the login.

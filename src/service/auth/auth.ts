@@ -1,13 +1,11 @@
 /** The Auth service: users, roles, permissions and logins (E17). */
 import { create, type DescMessage } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
-import { type RefusalName, refuse } from "../../base/errors";
-import { usersLevel } from "../../base/feature-level";
+import { refuse } from "../../base/errors";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
 import * as rpc from "../../proto/gen/etcd/rpc_pb";
 import type { AuthChange } from "../../proto/gen/keelson/command_pb";
-import { isPermissionRange } from "../../state/auth/auth-table";
 import type { Access } from "./access";
 import { hashPassword } from "./passwords";
 import { checkRoot } from "./permissions";
@@ -161,43 +159,8 @@ export class AuthService {
   }
 
   async #change<Schema extends DescMessage>(response: Schema, change: Change, call: Call) {
-    const member = this.member;
-    if (!(await member.reachesLevel(usersLevel))) {
-      const refusal = refusalOfOlder(change, member.state.auth.isEmpty);
-      if (refusal !== undefined) throw refuse(refusal);
-      return Object.assign(create(response), { header: this.#header() });
-    }
     const value = { $typeName: "keelson.AuthChange" as const, change };
-    const { revision } = await member.write({ case: "auth", value }, "auth", call);
+    const { revision } = await this.member.write({ case: "auth", value }, "auth", call);
     return Object.assign(create(response), { header: this.#header(revision) });
-  }
-}
-
-/**
- * Chooses the error for an auth change while some member runs a release that does not support users. An invalid change,
- * such as deleting an unknown user, gets the error that etcd would give. A valid change gets Keelson's own error
- * `noUsers`. If users or roles already exist (`isEmpty` is false), every change gets `noUsers`.
- */
-function refusalOfOlder(change: Change, isEmpty: boolean): RefusalName | undefined {
-  if (!isEmpty) return "noUsers";
-  switch (change.case) {
-    case "disable":
-      return undefined;
-    case "enable":
-      return "rootUserNotExist";
-    case "userAdd":
-      return change.value.name === "" ? "userEmpty" : "noUsers";
-    case "roleAdd":
-      return change.value.name === "" ? "roleEmpty" : "noUsers";
-    case "roleGrantPermission": {
-      const { perm } = change.value;
-      if (perm === undefined) return "permissionNotGiven";
-      return isPermissionRange(perm.key, perm.rangeEnd) ? "roleNotFound" : "invalidAuthMgmt";
-    }
-    case "roleRevokePermission":
-    case "roleDelete":
-      return "roleNotFound";
-    default:
-      return "userNotFound";
   }
 }

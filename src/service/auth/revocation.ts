@@ -1,8 +1,6 @@
 /** Revokes all credentials of a user, and reports what that does not cover. */
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
-import { refuse } from "../../base/errors";
-import { revocationLevel } from "../../base/feature-level";
 import type { ServerOptions } from "../../config/server-options";
 import type { MemberWith } from "../../member/member";
 import { AuthChangeSchema } from "../../proto/gen/keelson/command_pb";
@@ -52,7 +50,6 @@ export class RevocationService {
   async revoke(user: string, call: Call): Promise<Revocation> {
     const { member } = this;
     checkRoot(member, call);
-    if (!(await member.reachesLevel(revocationLevel))) throw refuse("olderMembers");
     const value = create(AuthChangeSchema, { change: { case: "userRevoke", value: { name: user } } });
     await member.write({ case: "auth", value }, "auth", call);
     const problem = await this.backups.archiveNow();
@@ -108,11 +105,6 @@ export class RevocationService {
       add(
         "cluster-secret",
         "The cluster secret, which can issue new certificates. Rotate it if it has leaked.",
-      );
-    if (name === rootName && managed?.isSecure === true)
-      add(
-        "cluster-secret",
-        "Two-day root certificates that release 0.4.0 issues for its commands or with --days 2, if its clock dated them after this revocation.",
       );
     return found;
   }

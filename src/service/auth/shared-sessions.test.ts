@@ -1,12 +1,12 @@
 import { expect, test } from "bun:test";
 import { Cluster } from "../../../test/sim/cluster";
 import { archivedData, commandOf } from "../../backup/archived-entry";
-import { recordsLevel, sharedSessionsLevel } from "../../base/feature-level";
+import { newestLevel } from "../../base/feature-level";
 import { signOutsKind } from "../../state/auth/session-records";
 import { loginMs, SharedSessions } from "./shared-sessions";
 
-function started(size: number, newestLevel = sharedSessionsLevel) {
-  const cluster = new Cluster(size, 1, { newestLevel }).start();
+function started(size: number) {
+  const cluster = new Cluster(size, 1).start();
   cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
   const now = { ms: 1_000_000 };
   const all = cluster.running().map((member) => new SharedSessions(member, () => now.ms));
@@ -26,12 +26,6 @@ test("all members get the key, but the log archive does not", () => {
   const data = archivedData(entry!, commandOf(entry!));
   expect([entry!.data, data].map((bytes) => Buffer.from(bytes).includes(key!))).toEqual([true, false]);
   expect(commandOf({ ...entry!, data })?.operation).toMatchObject({ case: "record", value: { value: "" } });
-});
-
-test("a cluster with members of the previous release gets no key", () => {
-  const { cluster, all } = started(3, recordsLevel);
-  cluster.clock.settle(all[0]!.ensureKey());
-  expect(all[0]!.keys()).toEqual([]);
 });
 
 test("a sign-out without a quorum applies locally at once, and elsewhere when the quorum returns", () => {

@@ -2,7 +2,6 @@
 import { hash, randomBytes } from "node:crypto";
 import { thisMember } from "../../api/caller";
 import { isRefusal, succeeds } from "../../base/errors";
-import { sharedSessionsLevel } from "../../base/feature-level";
 import type { MemberWith } from "../../member/member";
 import { changeRecord } from "../../member/requests/change-record";
 import { sessionKeyKind, type SignOuts, signOutsKind } from "../../state/auth/session-records";
@@ -48,7 +47,7 @@ export class SharedSessions {
     private readonly wallMs: () => number,
   ) {}
 
-  /** The keys that are valid; the first signs. Empty until one is committed, as in a cluster with older members. */
+  /** The keys that are valid; the first signs. Empty until one is committed. */
   keys(): string[] {
     return this.#keyRecords().map(({ value }) => value);
   }
@@ -66,14 +65,12 @@ export class SharedSessions {
   /** Waits briefly until this member has applied the sign-outs and password changes that others have confirmed. */
   async catchUp(): Promise<void> {
     const member = this.member;
-    if (member.keepsUp && member.state.featureLevel >= sharedSessionsLevel)
-      await this.#within(readMs, succeeds(member.linearizable()));
+    if (member.keepsUp) await this.#within(readMs, succeeds(member.linearizable()));
   }
 
   /** Creates a key if there is none. Resolves also if the cluster cannot store one now. */
   async ensureKey(): Promise<void> {
-    const member = this.member;
-    if (this.keys().length > 0 || !member.keepsUp || member.state.featureLevel < sharedSessionsLevel) return;
+    if (this.keys().length > 0 || !this.member.keepsUp) return;
     this.#creating ??= this.#createKey().finally(() => (this.#creating = undefined));
     await this.#within(writeMs, this.#creating);
   }

@@ -63,7 +63,11 @@ export class KeyBrowser {
 
   /** Whether a transaction of this size is within `stepOperationsMax` and --max-request-bytes. */
   fitsOneStep(operations: number, bytes: number): boolean {
-    return operations <= stepOperationsMax && bytes <= this.member.options.requestBytesMax;
+    return operations <= stepOperationsMax && bytes <= this.requestBytesMax;
+  }
+
+  get requestBytesMax(): number {
+    return this.member.options.requestBytesMax;
   }
 
   /**

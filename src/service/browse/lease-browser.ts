@@ -169,7 +169,7 @@ export class LeaseBrowser {
       const times = await this.member.calls.callLeader(timesMethod, ids.map(hexId));
       return new Map(ids.map((id, at) => [id, times[at] ?? undefined]));
     } catch {
-      // There is no leader, or it is unreachable or runs an older release without this call.
+      // There is no leader, or it is unreachable.
       return new Map();
     }
   }

@@ -13,7 +13,7 @@ import { keepData } from "../../base/text/keep-data";
 export const deployments = ["static", "managed", "systemd", "kubernetes", "helm", "demo"] as const;
 export type Deployment = (typeof deployments)[number];
 
-/** Derived from the settings, so that it needs no flag, and also works with the charts of earlier releases. */
+/** Derived from the settings, so that it needs no flag. */
 export function deploymentOf(settings: readonly Setting[]): Deployment {
   const valueOf = (flag: string): string => settings.find(({ name }) => name === flag)?.value ?? "";
   if (valueOf("peers") === "") return "static";
@@ -52,7 +52,7 @@ const recoveryFlag =
 
 /**
  * Replaces the flags in the message of a waiting member. This is done on text, unlike for errors (`base/explained-error.ts`),
- * because such a message may come from another member, possibly of an older release, or from a file of an earlier process.
+ * because such a message may come from another member, or from a file of an earlier process.
  */
 export function inTermsOf(deployment: Deployment, message: string): string {
   const withValues =

@@ -1,6 +1,5 @@
 /** Tells the settings that belong to one member from those that should be the same on all. */
 import { type Static, Type } from "@sinclair/typebox";
-import { shellQuoted } from "../../base/text/shell-words";
 
 /** The settings with which a member runs. */
 export const SettingsShape = Type.Array(
@@ -40,15 +39,6 @@ export function inheritedSettings(
   const directory = settings.find(({ name }) => name === "certs-dir");
   const isDerived = (setting: Setting): boolean => setting !== directory && setting.from === directory?.from;
   return settings.filter((one) => one.from !== undefined && isWanted(one.name) && !isDerived(one));
-}
-
-/** Release 0.7.0 refuses this flag, but not its variable. So a member that may be rolled back needs the variable. */
-export const holdFlag = "hold-feature-level";
-
-/** The first words of a command that starts a member with these settings. They take the place of `holdFlag`. */
-export function startWords(settings: readonly Setting[]): string {
-  const [hold] = inheritedSettings(settings, (name) => name === holdFlag);
-  return hold === undefined ? "keelson" : `KEELSON_HOLD_FEATURE_LEVEL=${shellQuoted(hold.value)} keelson`;
 }
 
 /** Splits a path at the last mention of a member, as in certs/m1/peer.crt or pki/m1-peer.crt. */

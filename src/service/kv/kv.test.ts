@@ -1,3 +1,4 @@
+import { drainMicrotasks } from "bun:jsc";
 import { expect, spyOn, test } from "bun:test";
 import { create, fromBinary } from "@bufbuild/protobuf";
 import { World } from "../../../test/sim/world";
@@ -123,7 +124,7 @@ test("[E17] a queued list is authorized with the permissions in effect when it r
       ),
     ),
   );
-  world.clock.step(Number.POSITIVE_INFINITY);
+  drainMicrotasks();
   member.state.auth.enabled = true;
   expect(world.clock.settle(outcomes)).toEqual([
     ...Array<string>(4).fill("answered"),

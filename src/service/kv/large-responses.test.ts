@@ -5,7 +5,7 @@ import { put } from "../../../test/sim/lagging";
 import { World } from "../../../test/sim/world";
 import { decodeAnswer } from "../../api/call";
 import { refuse } from "../../base/errors";
-import { newestLevel, responseLimitsLevel } from "../../base/feature-level";
+import { newestLevel } from "../../base/feature-level";
 import type { Member } from "../../member/member";
 import { type TxnRequest, TxnRequestSchema, TxnResponseSchema } from "../../proto/gen/etcd/rpc_pb";
 import { rangeOf } from "../../state/test-support";
@@ -24,9 +24,9 @@ function amplifier(ranges: number): TxnRequest {
   return create(TxnRequestSchema, { success: [mark, ...Array.from({ length: ranges }, () => get)] });
 }
 
-function filledCluster(level: number) {
-  const cluster = new Cluster(3, 1, { newestLevel: level }).start();
-  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === level));
+function filledCluster() {
+  const cluster = new Cluster(3, 1).start();
+  cluster.until(() => cluster.running().every(({ state }) => state.featureLevel === newestLevel));
   const [asked, other] = cluster.followers() as [Member, Member];
   for (let at = 0; at < 3; at++) cluster.clock.settle(asked.write(put(`/a/${at}`, new Uint8Array(mebibyte))));
   const marked = () => {
@@ -39,7 +39,7 @@ function filledCluster(level: number) {
 }
 
 test("all members refuse an oversized transaction, and only the client's member builds a response", () => {
-  const { other, marked, send } = filledCluster(responseLimitsLevel);
+  const { other, marked, send } = filledCluster();
   expect(() => send(127)).toThrow("response is too large");
   expect(marked()).toEqual([0, 0, 0]);
   const reads = spyOn(other.state.store.rows, "readSome");
@@ -47,12 +47,6 @@ test("all members refuse an oversized transaction, and only the client's member 
   expect(responses[2]!.response.value).toMatchObject({ count: 3n, kvs: { length: 3 } });
   expect(marked()).toEqual([1, 1, 1]);
   expect(reads).not.toHaveBeenCalled();
-});
-
-test("below the hardening level the transaction is applied, and the error reports that", () => {
-  const { marked, send } = filledCluster(responseLimitsLevel - 1);
-  expect(() => send(127)).toThrow("the request was applied, but its response is too large");
-  expect(marked()).toEqual([1, 1, 1]);
 });
 
 /** The asked member builds responses of up to 4 MiB, and the others of any size. The three keys have 1 MiB each. */

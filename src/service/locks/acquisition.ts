@@ -161,7 +161,7 @@ export class Acquisition {
   async #enter(call: Call): Promise<Place> {
     const { lease, value } = this.request;
     const key = this.#key;
-    // Earlier releases read stored results too, so the order of the responses must not change.
+    // The previous release reads stored results too, so the order of the responses must not change.
     const entered = await guarded(
       this.kv,
       { key, createRevision: 0n },

@@ -1,10 +1,11 @@
 /** What operators do in managed mode: read its state, change members, scale, pause and resume. */
 import { Problem } from "../../api/http/problem";
 import { refuse, succeeds } from "../../base/errors";
-import { namedMembersLevel } from "../../base/feature-level";
 import { hex16, noMember } from "../../base/ids";
 import { shellQuoted } from "../../base/text/shell-words";
 import { awaitedNames, type Facts, placesOf } from "../../member/managed/facts";
+import { intendedNames } from "../../member/managed/named-change";
+import { resized } from "../../member/managed/resize";
 import type { MemberWith } from "../../member/member";
 import type { StoredSnapshots } from "../snapshots/stored-snapshots";
 import { deploymentOf, hasPods } from "../deployment/advice";
@@ -48,11 +49,13 @@ export class ManagedService {
 
   /** How to start the members that are missing at `size`. Only for root, because it shows this member's settings. */
   newMembers(size: number): NewMembers {
-    const record = recordOf(this.member);
-    const members = this.member.state.cluster.members();
-    const missing = record === undefined ? 0 : planScale(size, this.#facts()).adds;
-    const reserved = record?.size === size ? awaitedNames({ record, members }).length : 0;
-    return newMembers({ ...this.model, members, size, count: Math.max(0, missing - reserved) });
+    if (recordOf(this.member) === undefined) return { instructions: [], commands: [] };
+    const facts = this.#facts();
+    const record = resized(size, facts);
+    const { members } = facts;
+    const count = Math.max(0, planScale(size, facts).adds - awaitedNames({ record, members }).length);
+    const barred = [...intendedNames({ record, members }), ...(record.excluded ?? []), ...record.departed];
+    return newMembers({ ...this.model, members, size, count, barred });
   }
 
   /** Answers without a quorum too, because the state then says what to do. */
@@ -84,13 +87,8 @@ export class ManagedService {
     return { ...plan, warnings: [downWarning(plan.down) + choice, ...plan.warnings] };
   }
 
-  /** False until all members are upgraded, because an older leader would readmit a removed member. */
-  get knowsNames(): boolean {
-    return this.member.state.featureLevel >= namedMembersLevel;
-  }
-
   get canChooseMembers(): boolean {
-    return this.knowsNames && !hasPods(deploymentOf(this.model.settings));
+    return !hasPods(deploymentOf(this.model.settings));
   }
 
   /** The name of the place that a member holds. A learner has it before it has published its name. */
@@ -108,12 +106,11 @@ export class ManagedService {
     return tasksOf(change, this.#facts(), this.model);
   }
 
-  /** What `change` would do now. Refusals: `noLeader`, `notManaged`, `olderMembers`. */
+  /** What `change` would do now. Refusals: `noLeader`, `notManaged`. */
   async planChange(change: NamedChange): Promise<ChangePlan & Losses> {
     if (!(await this.#requireRecord())) throw refuse("noLeader");
     const problem = change.add === undefined ? undefined : this.nameProblem(change.add);
     if (problem !== undefined) throw new Problem("bad-parameter", problem);
-    if (change.add !== change.remove && !this.knowsNames) throw refuse("olderMembers");
     const losses = await this.snapshots.removalWarnings(change.remove === undefined ? [] : [change.remove]);
     const plan = await this.member.guard.decide((quorumProblem) =>
       planChange(change, { ...this.#facts(), quorumProblem }, this.model),

@@ -46,12 +46,12 @@ test("the password files of the setup file are copied too, and the only command 
   expect(commands).toEqual(["keelson --peers db-1,db-2 --cluster-size 4 --apply-file apply.yaml"]);
 });
 
-test("a held feature level is passed as the variable, which the previous release accepts too", () => {
-  const { commands } = growing("--peers db-1,db-2 --hold-feature-level 8", [
+test("a held feature level is passed on", () => {
+  const { commands } = growing("--peers db-1,db-2 --hold-feature-level 9", [
     "http://db-1:2380",
     "http://db-2:2380",
   ]);
-  expect(commands).toEqual(["KEELSON_HOLD_FEATURE_LEVEL=8 keelson --peers db-1,db-2 --cluster-size 4"]);
+  expect(commands).toEqual(["keelson --peers db-1,db-2 --cluster-size 4 --hold-feature-level 9"]);
 });
 
 test("Compose gets new services", () => {

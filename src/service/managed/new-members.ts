@@ -5,14 +5,7 @@ import { hostOfUrl, isLoopbackUrl, isUnspecifiedHost } from "../../base/net/loop
 import { shellQuoted } from "../../base/text/shell-words";
 import { secrecyOf } from "../../config/settings";
 import type { Member } from "../../proto/gen/etcd/rpc_pb";
-import {
-  holdFlag,
-  inheritedSettings,
-  isCredentialFile,
-  type Setting,
-  splitAtName,
-  startWords,
-} from "../deployment/settings";
+import { inheritedSettings, isCredentialFile, type Setting, splitAtName } from "../deployment/settings";
 
 export interface NewMembers {
   readonly instructions: readonly string[];
@@ -36,6 +29,8 @@ export interface Growth extends Model {
   readonly size: number;
   /** The number of members to start. */
   readonly count: number;
+  /** Names that a new member must not take, because they are reserved or excluded. */
+  readonly barred?: readonly string[];
 }
 
 const listeners = [
@@ -99,10 +94,7 @@ export function commandOf(
     ...Object.entries(first).map(([name, value]) => ({ name, value })),
     ...inheritedSettings(growth.settings).filter(({ name }) => !(name in first)),
   ];
-  if (installer !== undefined) return [installer, ...flags.map(flagOf)].join(" ");
-  return [startWords(growth.settings), ...flags.filter(({ name }) => name !== holdFlag).map(flagOf)].join(
-    " ",
-  );
+  return [installer ?? "keelson", ...flags.map(flagOf)].join(" ");
 }
 
 /** The settings among `flags` that the operator has given. */
@@ -143,12 +135,13 @@ const schemeOf = (url: string): string => url.slice(0, url.indexOf(":"));
 const portOf = (url: string): number => Number(/:(\d+)$/.exec(url)?.[1] ?? 0);
 
 /** Unused names that continue the numbering of the members. */
-export function freeNames({ settings, members, count }: Growth): string[] {
+export function freeNames({ settings, members, count, barred = [] }: Growth): string[] {
   const stem = /^(.*?)\d+$/.exec(valueOf(settings, "name")!)?.[1] ?? "m";
+  const taken = new Set([...members.map(({ name }) => name), ...barred]);
   let number = members.length;
   return Array.from({ length: count }, () => {
     do number++;
-    while (members.some(({ name }) => name === `${stem}${number}`));
+    while (taken.has(`${stem}${number}`));
     return `${stem}${number}`;
   });
 }

@@ -3,7 +3,6 @@
  * refused rather than taken for a removal by name, because etcd's procedure to replace a member begins with it.
  */
 import { refusals, StoreError } from "../../base/errors";
-import { namedMembersLevel } from "../../base/feature-level";
 import type { MemberId } from "../../base/ids";
 import { keepData } from "../../base/text/keep-data";
 import { shellQuoted } from "../../base/text/shell-words";
@@ -42,7 +41,6 @@ export function insteadOfRemoval(host: MemberWith<"managed" | "state">, id: Memb
     ...(isOutsideKubernetes === false
       ? ["To shrink a StatefulSet, use keelson scale, or with Helm, lower replicas."]
       : []),
-    `To remove ${name},${host.state.featureLevel < namedMembersLevel ? " complete the upgrade and" : ""}`,
-    `run: keelson managed remove ${shellQuoted(name)}`,
+    `To remove ${name}, run: keelson managed remove ${shellQuoted(name)}`,
   ].join(" ");
 }

@@ -4,7 +4,6 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import { pacer } from "../../api/pacer";
 import { isRefusal, QuotaError, refuse } from "../../base/errors";
-import { quotasLevel } from "../../base/feature-level";
 import { type LimitName, type QuotaLimits, type QuotaTarget, targetText } from "../../base/domain/quota";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
@@ -81,7 +80,7 @@ export class QuotaService {
 
   /**
    * Creates a quota, or changes the given fields of an existing one. With `replace`, absent fields are removed. Rejects
-   * with `BadQuota`, `tooManyRecords` or `olderMembers`.
+   * with `BadQuota` or `tooManyRecords`.
    */
   async set(
     target: QuotaTarget,
@@ -146,7 +145,6 @@ export class QuotaService {
       const before = member.state.quotas.get(target)?.limits;
       const value = changed(before);
       if (Bun.deepEquals(value, before)) return before;
-      if (value !== undefined && !(await member.reachesLevel(quotasLevel))) throw refuse("olderMembers");
       const fields = limitEntries(value ?? {}).map(([field, text]) => ` ${field}=${text}`);
       const event = {
         action: value ? "Quota/Set" : "Quota/Remove",

@@ -58,7 +58,7 @@ export interface Preview {
   readonly facts?: PreviewFacts;
   /** Set if authentication stays enabled even if the snapshot's users are restored (`--secure`). */
   readonly keepsAuth?: true;
-  /** Damaged backups that were skipped, or writes that an undo may miss. Absent if there are none. */
+  /** What to know before confirming. Each states a problem, and may continue after a semicolon. Absent if there are none. */
   readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */
   readonly error?: string;

@@ -14,7 +14,7 @@ import { previewsFolderName } from "../../member/encryption/files";
 import type { MemberWith } from "../../member/member";
 import type { CancelTimer, ReportProgress } from "../../base/ports";
 import { type KeyValue, KeyValueSchema } from "../../proto/gen/etcd/kv_pb";
-import { compressedDataLevel, restoreKeepsLocksLevel } from "../../base/feature-level";
+import { restoreKeepsLocksLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import type { RestoredAccess } from "../../state/auth/restored-access";
 import { protectedIn } from "../../state/safeguards/protected-prefixes";
@@ -45,7 +45,7 @@ import { type Pieces, receiveFile } from "./receive-file";
 import { planWholePause, tallyReplacement } from "./replacement";
 import { isKeyRestoreId } from "./restore-id";
 import type { DoneRestore, Restored, Restores } from "./restores";
-import { skippedLocksText } from "./wording";
+import { previousStateText, skippedLocksText } from "./wording";
 
 type Host = MemberWith<"health" | "requests" | "space" | "state" | "storage">;
 
@@ -188,10 +188,10 @@ export class Previews {
     ...[snapshot, file, job]: Parameters<Load>
   ): Promise<Loaded> {
     const { warnings = [], facts } = (await source.fetch(file, partOf(job, 0, parts))) ?? {};
-    const { options, state } = this.parts.member;
+    const { options } = this.parts.member;
     const { housekeeping } = this.parts.member.storage;
     // Compress the rows as the live store does. Otherwise even its own snapshot could be too large for the quota.
-    const compression = options.compression !== false && state.featureLevel >= compressedDataLevel;
+    const compression = options.compression !== false;
     const { progress } = partOf(job, 1, parts);
     if (facts !== undefined) await snapshot.adopt(file, progress);
     return {
@@ -325,7 +325,7 @@ export class Previews {
         await snapshots.remove(info.name).catch(() => {});
       }
     };
-    const label = `the store at revision ${revision}, before a restore`;
+    const label = previousStateText(revision);
     return this.open({ label, origin: { kind: "undo", restore: id }, fetch }, call);
   }
 
@@ -567,7 +567,7 @@ export class Previews {
     );
   }
 
-  /** Members of older releases restore locks like other keys, so this throws if they would change one. */
+  /** Members of release 0.8.0 restore locks like other keys, so this throws if they would change one. */
   async #requireLocksKept(id: string, call: Call): Promise<void> {
     const { member } = this.parts;
     if (await member.reachesLevel(restoreKeepsLocksLevel)) return;

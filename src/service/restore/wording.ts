@@ -21,3 +21,7 @@ export const skippedLocksText = (count: number): string =>
 
 export const keptLocksText =
   "Locks and elections keep their current holders, and keys that were created with a lease since are kept.";
+
+/** The `source` of an undo. It also shows which restore was undone. */
+export const previousStateText = (revision: number): string =>
+  `the store at revision ${revision}, before a restore`;

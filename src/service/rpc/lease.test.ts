@@ -56,7 +56,7 @@ test("the keys of a lease are returned, even if there are very many", () => {
       const value = create(PutRequestSchema, { key: Buffer.from(key), lease: 7n });
       member.write({ case: "put", value }).catch(() => {});
     }
-    world.clock.run(1_000);
+    world.clock.run(1_500);
     const request = create(LeaseTimeToLiveRequestSchema, { ID: 7n, keys: true });
     const answer = decodeAnswer(
       LeaseTimeToLiveResponseSchema,

@@ -1,9 +1,7 @@
 /** The Lease service (E12). */
 import { create, toBinary } from "@bufbuild/protobuf";
-import { assert } from "../../base/assert";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse, succeeds } from "../../base/errors";
-import { leaseConditionsLevel } from "../../base/feature-level";
 import { leaseTtlSecondsMax, waitingRangesMax } from "../../base/limits";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
@@ -97,19 +95,15 @@ export class LeaseService {
     return create(LeaseRevokeResponseSchema, { header: this.member.headers.message(result.revision) });
   }
 
-  /** Revokes a lease unless a key is attached when the command is applied. Requires feature level 5. */
+  /** Revokes a lease unless a key is attached when the command is applied. */
   async revokeIfUnused(id: bigint): Promise<void> {
-    assert(
-      this.member.state.featureLevel >= leaseConditionsLevel,
-      "cannot revoke an unused lease at this feature level: an older release would delete the lease's keys",
-    );
     const value = { $typeName: "keelson.LeaseRevoke", id, expiredInTerm: 0n, ifUnused: true } as const;
     await this.member.write({ case: "leaseRevoke", value });
   }
 
   /** Revokes a lease that was granted for a request which then failed. If that is not possible, the lease expires. */
   async discard(id: bigint): Promise<void> {
-    if (this.member.state.featureLevel >= leaseConditionsLevel) await succeeds(this.revokeIfUnused(id));
+    await succeeds(this.revokeIfUnused(id));
   }
 
   /** Renews a lease once. Returns its TTL in seconds, or 0 if it no longer exists. */

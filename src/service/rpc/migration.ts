@@ -5,7 +5,6 @@ import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
 import { fromBinaryString } from "../../base/bytes";
 import { refuse } from "../../base/errors";
-import { migrationLevel, migrationResetLevel, revocationLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
 import { waitIn } from "../../base/trace";
 import type { MemberWith } from "../../member/member";
@@ -22,7 +21,7 @@ import { isAsSaved } from "../../state/restore/restores";
 import { momentKind } from "../../state/safeguards/moments";
 import { protectedKind } from "../../state/safeguards/protected-prefixes";
 import { rollbackKind } from "../../state/safeguards/rollback-records";
-import { appliedFilesKind, appliedFilesName } from "../../state/setup";
+import { grantedAccessKind } from "../../state/setup";
 import { openStateDatabase } from "../../storage/sqlite";
 import { RecordService } from "../records";
 import { standbyKind } from "../../state/standby/record";
@@ -48,8 +47,6 @@ export class MigrationService {
     const member = this.member;
     if (request.standby !== undefined) await this.takeover?.handle(request.standby, call);
     if (request.source === 0n) await waitIn("consensus", call, member.linearizable());
-    else if (!(await member.reachesLevel(migrationLevel))) throw refuse("olderMembers");
-    const keepsGenerations = member.state.featureLevel >= revocationLevel;
     if (request.resetFromRevision > 0n && request.source !== 0n) {
       await this.#reset(request, call);
       await this.#remember(request, true, false);
@@ -62,8 +59,8 @@ export class MigrationService {
       source,
       step: BigInt(step),
       revision,
-      keepsGenerations,
-      canReset: keepsGenerations,
+      keepsGenerations: true,
+      canReset: true,
       standby: standby === undefined ? "" : standbyKind.codec.encode(standby),
       ...(last && {
         last: { ...last, source: BigInt(`0x${last.source}`), authRevision: BigInt(last.authRevision) },
@@ -113,14 +110,13 @@ export class MigrationService {
       rollbacks: namedRecords.count(rollbackKind),
       backupDestinations: storedSchedule(namedRecords)?.schedule?.to.length ?? 0,
       hasLabel: namedRecords.count(labelKind) > 0,
-      hasSetupFile: namedRecords.get(appliedFilesKind, appliedFilesName) !== undefined,
+      hasSetupFile: namedRecords.count(grantedAccessKind) > 0,
     };
   }
 
   /** Like every step, a reset may be sent again, even while the first attempt is still running. */
   async #reset({ source, step, resetFromRevision }: MoveInRequest, call: Call): Promise<void> {
     const member = this.member;
-    if (!(await member.reachesLevel(migrationResetLevel))) throw refuse("olderMembers");
     await waitIn("consensus", call, member.linearizable());
     const reset = { source: hexId(source), step: Number(step), revision: Number(resetFromRevision) };
     try {

@@ -6,7 +6,6 @@ import { create, fromBinary } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { emptyBytes } from "../../base/bytes";
 import { GrpcCode, refuse, StoreError } from "../../base/errors";
-import { safeguardsLevel } from "../../base/feature-level";
 import { faultOfName } from "../../base/domain/history-point";
 import { bytesOf, written } from "../../base/text/format";
 import type { MemberWith } from "../../member/member";
@@ -101,7 +100,7 @@ export class MomentService {
   }
 
   /**
-   * Creates a moment. Throws `momentExists`, `compacted`, `futureRev`, `tooManyRecords` or `olderMembers`.
+   * Creates a moment. Throws `momentExists`, `compacted`, `futureRev` or `tooManyRecords`.
    */
   async name(
     {
@@ -115,7 +114,6 @@ export class MomentService {
     const fault = faultOfName(name);
     if (fault !== undefined) throw new StoreError(GrpcCode.invalidArgument, fault);
     this.#checkUntil(untilMs);
-    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("olderMembers");
     const value = create(NameMomentSchema, { name, revision, prefix, untilMs: BigInt(untilMs) });
     await this.member.write({ case: "nameMoment", value }, "record", call);
     return this.get(name, call);

@@ -4,9 +4,9 @@
 import { create } from "@bufbuild/protobuf";
 import type { Call } from "../../api/call";
 import { emptyBytes, fromBinaryString } from "../../base/bytes";
-import { refuse } from "../../base/errors";
-import { safeguardsLevel } from "../../base/feature-level";
 import type { Revision } from "../../base/ids";
+import { plural } from "../../base/text/format";
+import { plainLine } from "../../values/visible";
 import type { MemberWith } from "../../member/member";
 import type { PutRequest } from "../../proto/gen/etcd/rpc_pb";
 import { EndRollbackSchema, PutWithRollbackSchema } from "../../proto/gen/keelson/command_pb";
@@ -22,13 +22,22 @@ export interface Rollback extends StoredRollback {
 export const rollbackSecondsDefault = 300;
 export const rollbackSecondsMax = 86_400;
 
+/** What a preview says if its write changes these keys, which are binary strings and have pending rollbacks. */
+export function canceledRollbacksWarnings([first, ...others]: readonly string[]): string[] {
+  if (first === undefined) return [];
+  const more = others.length === 0 ? "" : ` and of ${plural(others.length, "other key")}`;
+  return [
+    `This cancels the pending rollback of ${plainLine(fromBinaryString(first), 80)}${more}, so the last confirmed state will not be restored.`,
+  ];
+}
+
 export class RollbackService {
   constructor(private readonly member: MemberWith<"requests" | "state" | "time">) {}
 
   /**
    * Puts a key. The put is rolled back after `seconds` unless it is confirmed. If `ifModRevision` is set, the key must
-   * have that mod revision; 0 means that the key must not exist. Can throw `keyChanged`, `tooManyRecords`,
-   * `olderMembers` or any error of a normal put.
+   * have that mod revision; 0 means that the key must not exist. Can throw `keyChanged`, `tooManyRecords`
+   * or any error of a normal put.
    */
   async put(
     put: PutRequest,
@@ -36,7 +45,6 @@ export class RollbackService {
     call: Call,
   ): Promise<{ revision: Revision }> {
     checkPut(put);
-    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("olderMembers");
     const value = create(PutWithRollbackSchema, { put, ...options });
     return this.member.write({ case: "putWithRollback", value }, "put", call);
   }
@@ -64,7 +72,6 @@ export class RollbackService {
 
   /** Confirms or rolls back the pending put that was made at `revision`. Resolves with the store's revision. */
   async end(revision: bigint, how: "keep" | "roll-back", call: Call): Promise<Revision> {
-    if (!(await this.member.reachesLevel(safeguardsLevel))) throw refuse("rollbackNotFound");
     const value = create(EndRollbackSchema, { revision, keep: how === "keep" });
     return (await this.member.write({ case: "endRollback", value }, "record", call)).revision;
   }

@@ -26,7 +26,7 @@ export interface LastBackup extends Taken {
   readonly place: string;
   readonly scheduled?: boolean;
   /** Whether it is in a member's data directory, and would be lost with it. */
-  readonly inDataDirectory?: boolean;
+  readonly inDataDirectory: boolean;
 }
 export type BackupPlace = Omit<LastBackup, keyof Taken>;
 
@@ -35,19 +35,21 @@ function newest<Backup extends Taken>(backups: readonly (Backup | undefined)[]):
 }
 
 /** Only what the schedule has written is called a backup. */
-export function copyKind({ place, scheduled }: BackupPlace): "backup" | "snapshot" {
-  // Older members report only the place.
-  return scheduled === true || place === "in a scheduled destination" ? "backup" : "snapshot";
+export function copyKind({ scheduled }: BackupPlace): "backup" | "snapshot" {
+  return scheduled === true ? "backup" : "snapshot";
 }
 
-export function isInDataDirectory({ place, inDataDirectory }: BackupPlace): boolean {
-  // Older members report only the place.
-  return inDataDirectory ?? place.startsWith("stored on ");
+/** Whether backups are scheduled, but no destination has one that can be restored. */
+export function isUnrestorable(report: {
+  readonly lastBackup?: BackupPlace | null | undefined;
+  readonly backupSchedule?: { readonly problem?: string | undefined } | null | undefined;
+}): boolean {
+  return report.lastBackup?.scheduled !== true && report.backupSchedule?.problem === "unrestorable";
 }
 
 /** The newest backup. One in a data directory is chosen only if there is no other. */
 export function lastBackupOf(backups: readonly (LastBackup | undefined)[]): LastBackup | undefined {
-  return newest(backups.filter((backup) => backup && !isInDataDirectory(backup))) ?? newest(backups);
+  return newest(backups.filter((backup) => backup && !backup.inDataDirectory)) ?? newest(backups);
 }
 
 /** Records that a client has downloaded a complete snapshot, unless it has a newer one. Never rejects. */

@@ -48,11 +48,7 @@ export class StandbySupervisor {
       waiting();
       const begin = standbyOperation({ case: "begin", value: true });
       if ((await member.reachesLevel(standbyLevel)) && (await succeeds(member.write(begin)))) break;
-      if (attempt === 2)
-        log.warn(
-          "not serving clients yet: --standby-of requires that all members are connected and run Keelson 0.7.0 or later, " +
-            `without a --hold-feature-level below ${standbyLevel}`,
-        );
+      if (attempt === 2) log.warn("not serving clients yet: --standby-of requires a quorum");
       await member.pause(checkMs.standby);
     }
     const { role } = member.state.standby.record ?? {};

@@ -3,7 +3,7 @@ import type { Audit } from "../../api/audit";
 import type { Call } from "../../api/call";
 import { revisionAbove } from "../../backup/revision-bump";
 import { refuse } from "../../base/errors";
-import { passwordRemovalLevel, standbyLevel } from "../../base/feature-level";
+import { passwordRemovalLevel } from "../../base/feature-level";
 import { waitIn } from "../../base/trace";
 import { type StandbyRequest, StandbyRequest_Action as Action } from "../../proto/gen/keelson/move_pb";
 import { mayBeOldPassword } from "../../state/standby/outdated-passwords";
@@ -17,7 +17,6 @@ export class StandbyTakeover {
   ) {}
 
   async handle(request: StandbyRequest, call: Call): Promise<void> {
-    if (!(await this.member.reachesLevel(standbyLevel))) throw refuse("olderMembers");
     switch (request.action) {
       case Action.TAKE_OVER:
         await this.#write({ case: "takeOver", value: request }, call);

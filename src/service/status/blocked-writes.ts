@@ -79,7 +79,7 @@ function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment, isSta
       reasons: ["Free up disk space; writes then resume automatically."],
     };
   }
-  // Older releases do not say whether their disk is full.
+  // A member that has not reported may be full.
   const mayBeFull = alarmed.some(
     ({ isDiskFull, databaseBytes = 0, quotaBytes = Infinity }) =>
       isDiskFull === undefined || databaseBytes >= quotaBytes / 2,

@@ -7,6 +7,7 @@ import type { Call } from "../../api/call";
 import { ownCall } from "../../api/plain-call";
 import type { Condition } from "../../base/domain/condition";
 import { hex16, type MemberId } from "../../base/ids";
+import { remember } from "../auth/remember";
 import { RightsService } from "../auth/rights";
 import type { MemberWith } from "../../member/member";
 import { json, noBody, peerMethod } from "../../member/requests/peer-method";
@@ -23,7 +24,7 @@ import {
 } from "./member-status";
 import { type Setting, SettingsShape } from "../deployment/settings";
 import { quotaEventsOf, quotaFindingsOf } from "./quota-findings";
-import { mergedEvents, reworded, withNames, withSteps } from "./recent-events";
+import { mergedEvents, recoveryEvents, withNames, withSteps } from "./recent-events";
 import { type RingName, Series, SeriesPieceShape } from "./series";
 import type { ActivitySources } from "./activity/own-report";
 import { visibilityOf } from "./activity/visibility";
@@ -73,7 +74,7 @@ const recheckWaitMs = 1_000;
 /** A scrape polls a member whose status is older than this, and ignores a status that is ten times as old. */
 const scrapePollMs = 30_000;
 const eventsShown = 20;
-const expectedNamesMax = 8;
+const expectedMax = 8;
 
 interface Heard {
   status: MemberStatus;
@@ -171,11 +172,10 @@ export class ClusterStatus {
     this.#cancel = this.clock.after(askEveryMs, () => this.#tick());
   }
 
-  /** Shows a member that was just added under `name`, until it starts and announces its own. */
-  expectName(id: MemberId, name: string): void {
-    const { expectedNames } = this.#own;
-    expectedNames.set(hex16(id), name);
-    if (expectedNames.size > expectedNamesMax) expectedNames.delete(expectedNames.keys().next().value!);
+  /** Remembers the name and client URL of a member that was just added. The member list has them once it starts. */
+  expect(id: MemberId, name: string, clientUrl: string): void {
+    remember(this.#own.expectedNames, expectedMax, hex16(id), name);
+    remember(this.#own.expectedClientUrls, expectedMax, hex16(id), clientUrl);
   }
 
   /** Returns what is known now, without asking other members. */
@@ -219,6 +219,10 @@ export class ClusterStatus {
         ({ memberId, name }) => [hex16(idOf(memberId)), name] as const,
       ),
     ]);
+    const expectedClientUrls = new Map([
+      ...[...statuses.values()].flatMap(({ status }) => Object.entries(status.expectedClientUrls ?? {})),
+      ...this.#own.expectedClientUrls,
+    ]);
     const sight = visibilityOf(state.auth, call.caller);
     const members = records.map((record): MemberView => {
       const own = record.ID === id;
@@ -239,6 +243,7 @@ export class ClusterStatus {
         id: hex16(record.ID),
         name: record.name,
         expectedName: expectedNames.get(hex16(record.ID)),
+        expectedClientUrl: expectedClientUrls.get(hex16(record.ID)),
         learner: record.isLearner,
         peerUrls: record.peerURLs,
         clientUrls: record.clientURLs,
@@ -275,8 +280,9 @@ export class ClusterStatus {
     ]);
     const events = mergedEvents(
       members.flatMap(({ id: seenBy, status }, at) => [
-        status?.events.map((event) => withNames(reworded(event), nameOf)) ?? [],
+        status?.events.map((event) => withNames(event, nameOf)) ?? [],
         quotaEventsOf(quotaStatuses[at], seenBy),
+        seenBy === self ? recoveryEvents(state.namedRecords, self) : [],
       ]),
       eventsShown,
     );
@@ -291,6 +297,7 @@ export class ClusterStatus {
       compactedAtMs: compactedRevision < 0 ? undefined : state.standby.writtenAtMs(compactedRevision),
       featureLevel: state.featureLevel,
       members,
+      removedMembers: state.cluster.removedCount(),
       alarms,
       quotas: sight.seesAll ? quotas : undefined,
       lastBackup,
@@ -350,14 +357,24 @@ export class ClusterStatus {
     return found;
   }
 
-  /** Asks all members once a second until the returned function is called. */
+  /** Asks all members now, and once a second until the returned function is called. */
   keepAsking(): () => void {
-    this.#lookers++;
     this.#askAll();
+    return this.keepFresh()[Symbol.dispose];
+  }
+
+  /**
+   * Asks all members once a second until it is disposed. For callers that wait between {@link refresh} and {@link view}:
+   * otherwise their wait would make the status of healthy members too old to count.
+   */
+  keepFresh(): Disposable {
+    this.#lookers++;
     let over = false;
-    return () => {
-      if (!over) this.#lookers--;
-      over = true;
+    return {
+      [Symbol.dispose]: () => {
+        if (!over) this.#lookers--;
+        over = true;
+      },
     };
   }
 

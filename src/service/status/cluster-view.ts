@@ -24,6 +24,8 @@ export interface ClusterView {
   readonly compactedAtMs: number | undefined;
   readonly featureLevel: number;
   readonly members: readonly MemberView[];
+  /** The number of members that have been removed from the cluster. */
+  readonly removedMembers: number;
   readonly alarms: readonly { readonly type: "nospace" | "corrupt"; readonly member: string }[];
   readonly verdict: Verdict;
   readonly conditions: readonly ListedCondition[];

@@ -8,7 +8,7 @@ import { examineCluster, findingOf } from "./doctor";
 const time = "2030-01-10T00:00:00Z";
 const ids = ["1", "2", "3"];
 const figures = {
-  version: "0.2.0",
+  version: "0.8.0",
   settingsHash: "a",
   uptimeSeconds: 1,
   lagEntries: 0,
@@ -22,6 +22,7 @@ const figures = {
   fsyncP99Ms: 1,
   reaches: ids,
   openWithoutTls: false,
+  encryption: { state: "off" as const, progress: 1, pending: [] },
 };
 const machine = {
   openFiles: 50,
@@ -29,11 +30,11 @@ const machine = {
   autoCompaction: true,
   syncs: true,
   fsyncP99Ms: 1,
-  certificates: [{ file: "a.crt", expiresAt: "2031-01-01T00:00:00Z" }],
+  certificates: [{ file: "a.crt", expiresAt: "2031-01-01T00:00:00Z", ofClient: false }],
 };
 type Change = Partial<typeof figures & typeof machine & ClusterReport>;
 
-/** A sound cluster with a change to itself or to m2, as a release without conditions reports it. */
+/** A sound cluster with a change to itself or to m2. */
 function reportWith(change: Change): ClusterReport {
   const members = ids.map((id) => {
     const own = id === "2" ? change : {};
@@ -41,28 +42,34 @@ function reportWith(change: Change): ClusterReport {
       id,
       name: `m${id}`,
       learner: false,
+      role: id === "1" ? ("leader" as const) : ("follower" as const),
+      state: "in-sync" as const,
       peerUrls: [`http://m${id}:2380`],
       clientUrls: [`http://m${id}:2379`],
       figures: { ...figures, ...own },
       machine: { ...machine, ...own },
     };
   });
-  return {
+  const report: Omit<ClusterReport, "conditions"> = {
     clusterId: "c",
     memberId: "1",
     time,
     leader: "1",
     term: "2",
     revision: "9",
+    featureLevel: 9,
     compactedRevision: null,
     compactedAt: null,
-    verdict: { kind: "healthy", word: "", sentence: "", reasons: [] },
+    verdict: { kind: "healthy", word: "", label: "", sentence: "", reasons: [] },
     members,
     alarms: [],
+    deployment: change.managed === undefined ? "static" : "managed",
     backupSchedule: null,
-    lastBackup: { takenAt: time, revision: "9", place: "here" },
+    lastBackup: { takenAt: time, revision: "9", place: "here", inDataDirectory: false },
+    events: [],
     ...change,
   };
+  return { ...report, conditions: measuredConditions(report) };
 }
 
 function problemsWith(change: Change): string {
@@ -80,11 +87,11 @@ test.each<[Change, string]>([
   [{ clockAheadMs: -3_000 }, "warn: The clock on m1 is 3.0 s ahead of m2."],
   [{ reaches: ["1"] }, "warn: m2 cannot reach m3 at http://m3:2380."],
   [
-    { certificates: [{ file: "a.crt", expiresAt: "2030-01-08T00:00:00Z" }] },
+    { certificates: [{ file: "a.crt", expiresAt: "2030-01-08T00:00:00Z", ofClient: false }] },
     "fail: a.crt on m2 expired 2 d ago.",
   ],
   [{ openWithoutTls: true }, "warn: Remote clients can connect to m2 without TLS."],
-  [{ version: "0.3.0" }, "warn: 0.2.0 on m1, m3; 0.3.0 on m2."],
+  [{ version: "0.9.0" }, "warn: 0.8.0 on m1, m3; 0.9.0 on m2."],
   [{ openFiles: 60_000 }, "warn: m2 uses 60,000 of 65,536 file descriptors."],
   [{ autoCompaction: false }, "warn: Automatic compaction is disabled on m2."],
   [
@@ -101,13 +108,14 @@ test.each<[Change, string]>([
     { quotas: [{ quota: "q", state: "warning", text: "Quota on q is at 90 %" }] },
     "warn: Quota on q is at 90 %.",
   ],
-  [{ featureLevel: 4 }, "warn: 0.2.0 on m1, m3; 0.2.0 (feature level 4) on m2."],
+  [{ featureLevel: 9 }, "warn: 0.8.0 on m1, m3; 0.8.0 (feature level 9) on m2."],
   [
     {
       verdict: {
         kind: "read-only",
         cause: "migration",
         word: "Migration",
+        label: "Migration",
         sentence: "Read-only.",
         reasons: [],
       },
@@ -115,7 +123,7 @@ test.each<[Change, string]>([
     "fail: Migration: Read-only.\nunknown: Latency is not judged while writes fail.",
   ],
   [
-    { lastBackup: { takenAt: time, revision: "9", place: "stored on m1" } },
+    { lastBackup: { takenAt: time, revision: "9", place: "stored on m1", inDataDirectory: true } },
     "warn: The latest snapshot is 0 s old, stored on m1. It is in the data directory, and would be lost with it.",
   ],
   [{ time: "2030-01-13T00:00:00Z" }, "warn: The latest snapshot is 3 d old, here."],
@@ -136,7 +144,9 @@ test("doctor recommends a quota that fits the disk, and warns about one that doe
 });
 
 const healthy = "healthy: Can lose 1 of 3 voting members.";
-const expired = (file: string): Change => ({ certificates: [{ file, expiresAt: "2030-01-08T00:00:00Z" }] });
+const expired = (file: string, ofClient = false): Change => ({
+  certificates: [{ file, expiresAt: "2030-01-08T00:00:00Z", ofClient }],
+});
 
 test.each<[Change, string]>([
   [{ diskFreeBytes: 1e8 }, "at-risk: m2 has less than 1 GiB of free disk space."],
@@ -147,11 +157,11 @@ test.each<[Change, string]>([
     "at-risk: Scheduled backups or log archiving are failing.",
   ],
   [expired("a.crt"), "at-risk: a.crt on m2 expired 2 d ago."],
-  [expired("client certificate of web"), healthy],
+  [expired("client certificate of web", true), healthy],
   [{ fsyncP99Ms: 19, clockAheadMs: 900, lastBackup: null }, healthy],
 ])("the verdict and doctor derive %j from the same conditions", (change, verdict) => {
   const report = reportWith(change);
-  const conditions = measuredConditions(report);
+  const { conditions } = report;
   const members = report.members.map(({ id, name, learner }) => ({
     id,
     name,
@@ -162,7 +172,6 @@ test.each<[Change, string]>([
   }));
   const { kind, sentence } = judge({ self: "1", members, alarms: [], conditions });
   expect(`${kind}: ${sentence}`).toBe(verdict);
-  expect(problemsWith({ conditions })).toBe(problemsWith(change));
   expect(problemsWith(change)).not.toBe("");
 });
 
@@ -188,16 +197,16 @@ test("doctor claims no tolerance while the followers cannot reach each other", (
 });
 
 test("a standby is advised neither to limit its history nor to delete keys", () => {
-  const report = reportWith({
+  const change: Change = {
     standby: { state: "following" },
     databaseBytes: 900,
     alarms: [{ type: "nospace", member: "2" }],
-  });
-  const members = report.members.map((member) => ({
+  };
+  const members = reportWith(change).members.map((member) => ({
     ...member,
     machine: { ...machine, autoCompaction: false },
   }));
-  const findings = examineCluster({ overview: { ...report, members }, problems: [] });
+  const findings = examineCluster({ overview: reportWith({ ...change, members }), problems: [] });
   expect(JSON.stringify(findings)).toContain("Raise --quota-backend-bytes");
   expect(JSON.stringify(findings)).not.toMatch(/auto-compaction-retention|delete them/);
 });

@@ -1,11 +1,10 @@
 /** Presents the conditions as the findings of `keelson doctor`, and adds the details that only a thorough report has. */
 import { type Condition, verified, warning } from "../../base/domain/condition";
-import { conditionTable } from "../../base/domain/condition-table";
 import { plural } from "../../base/text/format";
 import { logIntervalDefault } from "../../config/backups/schedule";
 import { availabilityConditions } from "./conditions/availability";
 import { isProblem, problemsOr, sentenceOf, shownGroups } from "./conditions/list";
-import { type Answering, answeringIn, measuredConditions, names } from "./conditions/measured";
+import { type Answering, answeringIn, names } from "./conditions/measured";
 import type { ClusterReport } from "./report";
 
 /** "unknown" means that the check could not be made. */
@@ -79,14 +78,6 @@ function issuers(members: readonly Answering[]): Condition[] {
   );
 }
 
-function olderBuilds(members: readonly Answering[]): Condition[] {
-  const older = members.filter(({ machine }) => machine === undefined);
-  const remedy = `This usually indicates an older build. ${conditionTable.versions.remedy}`;
-  return older.length === 0
-    ? []
-    : [warning("versions", `Some checks could not be run on ${names(older)}.`, remedy)];
-}
-
 /** Only doctor reports these, because the backups do work. */
 function backupSettings({ backupSchedule }: ClusterReport): Condition[] {
   const unarchived = warning(
@@ -111,24 +102,22 @@ interface Examined {
   readonly problems?: readonly string[];
 }
 
-export function examineCluster({ overview, problems }: Examined): Finding[] {
-  const { conditions = measuredConditions(overview) } = overview;
+export function examineCluster(examined: Examined): Finding[] {
+  return examinedConditions(examined).map(findingOf);
+}
+
+export function examinedConditions({ overview, problems }: Examined): Condition[] {
   const members = answeringIn(overview);
   const derived = availabilityConditions(overview, { problems });
   // Releases have different settings, so these are compared only when the versions agree.
   const isOneRelease = derived.some(({ name, state }) => name === "versions" && state === "verified");
-  const older = isOneRelease ? olderBuilds(members) : [];
-  const differences = isOneRelease && older.length === 0 ? settings(members) : [];
+  const hasAllDetails = members.every(({ machine }) => machine !== undefined);
+  const differences = isOneRelease && hasAllDetails ? settings(members) : [];
   const providers = issuers(members);
   // These warnings are printed once, under their released check names.
   const detailed: Record<string, Condition[]> = { "shared-settings": differences, "issuer-keys": providers };
-  const listed = conditions.filter(({ name, advisory }) => !(advisory && detailed[name]?.length));
-  return shownGroups([
-    ...derived,
-    ...older,
-    ...differences,
-    ...providers,
-    ...backupSettings(overview),
-    ...listed,
-  ]).map((group) => findingOf({ ...group[0]!, text: sentenceOf(group) }));
+  const listed = overview.conditions.filter(({ name, advisory }) => !(advisory && detailed[name]?.length));
+  return shownGroups([...derived, ...differences, ...providers, ...backupSettings(overview), ...listed]).map(
+    (group) => ({ ...group[0]!, text: sentenceOf(group) }),
+  );
 }

@@ -7,16 +7,13 @@ type Report = Pick<EncryptionReport, "state" | "progress" | "masterKeyId" | "mas
 
 export interface EncryptedMember<Known = Report> {
   readonly name: string;
-  /** False if the member does not respond, so that its state is not known. */
-  readonly isKnown: boolean;
-  /** Absent on releases without encryption. */
+  /** Undefined if the member does not respond. */
   readonly encryption: Known | undefined;
 }
 
 export function encryptedMembers({ members }: ReportFacts) {
   return members.map(({ name, id, figures }) => ({
     name: name || id,
-    isKnown: figures !== null,
     encryption: figures?.encryption,
   }));
 }
@@ -25,9 +22,9 @@ export function usesEncryption(members: readonly EncryptedMember[]): boolean {
   return members.some(({ encryption }) => (encryption?.state ?? "off") !== "off");
 }
 
-export function encryptionText({ isKnown, encryption }: Omit<EncryptedMember, "name">): string {
-  if (!isKnown) return "unknown";
-  const { state = "off", progress = 0 } = encryption ?? {};
+export function encryptionText({ encryption }: Omit<EncryptedMember, "name">): string {
+  if (encryption === undefined) return "unknown";
+  const { state, progress } = encryption;
   if (state === "encrypting" || state === "decrypting") return `${state} (${Math.floor(100 * progress)} %)`;
   return { off: "not encrypted", waiting: "not encrypted yet", encrypted: "encrypted" }[state];
 }
@@ -48,9 +45,7 @@ export function masterKeysText(
   members: readonly EncryptedMember[],
   conditions?: readonly Condition[],
 ): string {
-  const holders = members.filter(
-    ({ isKnown, encryption }) => isKnown && encryption?.masterKeyId !== undefined,
-  );
+  const holders = members.filter(({ encryption }) => encryption?.masterKeyId !== undefined);
   const needed = grouped(holders, ({ encryption }) => encryption!.masterKeyId!) || "none";
   return `Master key: ${needed}. ${otherKeysText(members, conditions)}`.trim();
 }
@@ -60,7 +55,7 @@ export function otherKeysText(
   members: readonly EncryptedMember[],
   conditions: readonly Condition[] | undefined,
 ): string {
-  const unknown = members.filter(({ isKnown }) => !isKnown).map(({ name }) => name);
+  const unknown = members.filter(({ encryption }) => encryption === undefined).map(({ name }) => name);
   if (unknown.length > 0) return `Do not discard old keys yet: no response from ${unknown.join(", ")}.`;
   const unverified = members
     .filter(({ encryption }) => encryption?.masterKeyId !== undefined && !encryption.masterKeyVerified)
@@ -73,7 +68,7 @@ export function otherKeysText(
       name === "old-keys" && state !== "verified" && !["backup-identity", "data-key"].includes(reason),
   );
   if (open.length === 0) return "No other master key is required.";
-  // Older members give no reason, and neither does one that has not searched its data directory.
+  // A member that has not searched its data directory gives no reason.
   const unclear = open.filter(({ reason }) => reason !== "master-key").map(({ memberName }) => memberName);
   if (unclear.length > 0)
     return `Do not discard old keys yet: see the old-keys check of ${unclear.join(", ")}.`;

@@ -28,8 +28,3 @@ export function encryptionReportOf(status: EncryptionStatus): EncryptionReport {
     ...(problem !== undefined && { problem, masterKeyFailing: status.masterKeyFailing === true }),
   };
 }
-
-export function isMasterKeyFailing(report: Pick<EncryptionReport, "problem" | "masterKeyFailing">): boolean {
-  // Older members report only the text.
-  return report.masterKeyFailing ?? report.problem?.startsWith("master key") === true;
-}

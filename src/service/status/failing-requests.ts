@@ -81,7 +81,7 @@ export function failingRequests(
   members: readonly JudgedMember[],
   sight: Visibility,
 ): { readonly obstacle?: Obstacle; readonly note?: string } {
-  // A member of an older release does not report outcomes, and may well be serving.
+  // A member that has not reported its outcomes may well be serving.
   const idleSeconds = Math.min(
     ...members.map(({ recent }) => (recent ? (recent.idleSeconds ?? Infinity) : 0)),
   );

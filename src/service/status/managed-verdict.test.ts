@@ -145,14 +145,11 @@ test("without a quorum, members that are running are not among those to start", 
   expect(textWith([{ name: "m-1", isEmpty: false }])).toContain("m-1 is running, but cannot vote");
 });
 
-test("a forced recovery is not advised while its flag is still set, whichever release reports that", () => {
-  const current = { ...lostQuorum(3, [], "m-0"), message: "any text" };
-  const older = { reason: "no-quorum", member: "m-0", message: "the flag has already taken effect on m-0" };
-  for (const wait of [current, older]) {
-    const text = verdictOf({ waiting: [wait] }, ["m-1", "m-2"]);
-    expect(text).toContain("start m-0 once without the flag");
-    expect(text).not.toContain("=NAME");
-  }
+test("a forced recovery is not advised while its flag is still set", () => {
+  const wait = { ...lostQuorum(3, [], "m-0"), message: "any text" };
+  const text = verdictOf({ waiting: [wait] }, ["m-1", "m-2"]);
+  expect(text).toContain("start m-0 once without the flag");
+  expect(text).not.toContain("=NAME");
 });
 
 test("the JSON of a wait has only its documented fields", () => {

@@ -61,10 +61,7 @@ export function lostQuorumRemedies(
   // Forcing this member would revive a cluster that has been replaced.
   const other = waiting.find(({ reason }) => reason === "other-cluster");
   if (other !== undefined) return { safe: [...safe, waitText(other)] };
-  const spent =
-    waiting.find(({ cause }) => cause === "force-spent") ??
-    // Older members report no cause.
-    waiting.find(({ cause, message }) => cause === undefined && message.includes("has already taken effect"));
+  const spent = waiting.find(({ cause }) => cause === "force-spent");
   if (spent?.member !== undefined) return { safe: [...safe, `${spentForceText(spent.member)}.`] };
   if (isForceSpent) return { safe: [...safe, `${spentForceText(survivor, "--force-new-cluster")}.`] };
   // The demo sets its members' flags itself.

@@ -8,6 +8,7 @@ export interface MemberView {
   readonly name: string;
   /** The name under which the member was added, if that is known. The member list has no name until it starts. */
   readonly expectedName?: string | undefined;
+  readonly expectedClientUrl?: string | undefined;
   readonly learner: boolean;
   readonly peerUrls: readonly string[];
   readonly clientUrls: readonly string[];

@@ -69,7 +69,7 @@ export const MachineShape = Type.Object({
   /** The p99 fsync latency since the member started. */
   fsyncP99Ms: Type.Optional(Type.Number()),
   certificates: Type.Array(
-    Type.Object({ file: Type.String(), atMs: Type.Number(), ofClient: Type.Optional(Type.Boolean()) }),
+    Type.Object({ file: Type.String(), atMs: Type.Number(), ofClient: Type.Boolean() }),
   ),
   /** Present if a client's certificate can also pass on the peer port. */
   sharedCa: Type.Optional(Type.Object({ risk: Type.String(), fix: Type.String() })),
@@ -78,7 +78,7 @@ export const MachineShape = Type.Object({
   issuers: Type.Optional(
     Type.Array(Type.Object({ name: Type.String(), problem: Type.Optional(Type.String()) })),
   ),
-  /** The settings that should be the same on all members. Releases before 0.3.0 do not send them. */
+  /** The settings that should be the same on all members. Removed for users without the root role. */
   settings: Type.Optional(Type.Record(Type.String(), Type.String())),
 });
 export type Machine = Readonly<Static<typeof MachineShape>>;
@@ -93,10 +93,10 @@ export const MemberStatusShape = Type.Object({
   persisted: Type.Number(),
   firstIndex: Type.Number(),
   lastIndex: Type.Number(),
-  /** The term of the last log entry. Absent up to release 0.7.0. */
-  lastTerm: Type.Optional(Type.Number()),
-  /** The members that elections have shown to be outdated since the last leader, by id. Absent up to release 0.7.0. */
-  outdated: Type.Optional(Type.Array(Type.String())),
+  /** The term of the last log entry. */
+  lastTerm: Type.Number(),
+  /** The members that elections have shown to be outdated since the last leader, by id. */
+  outdated: Type.Array(Type.String()),
   revision: Type.Number(),
   compactedRevision: Type.Number(),
   keys: Type.Number(),
@@ -111,8 +111,8 @@ export const MemberStatusShape = Type.Object({
   databaseBytesInUse: Type.Number(),
   /** Absent if there is no quota. */
   quotaBytes: Type.Optional(Type.Number()),
-  /** The part of the database that does not count toward the quota. Absent on older releases. */
-  uncountedBytes: Type.Optional(Type.Number()),
+  /** The part of the database that does not count toward the quota. */
+  uncountedBytes: Type.Number(),
   /** Absent if the database does not grow. */
   growthBytesPerDay: Type.Optional(Type.Number()),
   /** The time over which the growth was measured. Absent while it is not known. */
@@ -122,21 +122,16 @@ export const MemberStatusShape = Type.Object({
   diskFreeBytes: Type.Optional(Type.Number()),
   /** The free fraction of the data disk or the log disk, whichever is lower. */
   diskFreeShare: Type.Optional(Type.Number()),
-  isDamaged: Type.Optional(Type.Boolean()),
-  /** The verification of all rows of the database. Absent on older releases, which verify them at startup. */
-  scrub: Type.Optional(
-    Type.Object({
-      /** When it last succeeded, in milliseconds since 1970. Absent if it has not since the member started. */
-      verifiedAtMs: Type.Optional(Type.Number()),
-      /** From 0 to 1. Absent unless a scrub is running. */
-      progress: Type.Optional(Type.Number()),
-    }),
-  ),
-  /** The background jobs that are not advancing, each with its reason. Absent on older releases. */
-  pausedJobs: Type.Optional(Type.Array(Type.String())),
-  /** Absent on releases up to 0.4.0. */
-  conditions: Type.Optional(Type.Array(SentConditionShape)),
-  /** Without settings and issuers. Absent on releases up to 0.4.0. */
+  isDamaged: Type.Boolean(),
+  /** The verification of all rows of the database. */
+  scrub: Type.Object({
+    /** When it last succeeded, in milliseconds since 1970. Absent if it has not since the member started. */
+    verifiedAtMs: Type.Optional(Type.Number()),
+    /** From 0 to 1. Absent unless a scrub is running. */
+    progress: Type.Optional(Type.Number()),
+  }),
+  conditions: Type.Array(SentConditionShape),
+  /** Without settings and issuers. Absent until it has been collected. */
   machine: Type.Optional(MachineShape),
   /** Set if the member was asked to renew the evidence of its conditions, and could not do so in time. */
   isUnconfirmed: Type.Optional(Type.Boolean()),
@@ -146,11 +141,10 @@ export const MemberStatusShape = Type.Object({
   isForceSpent: Type.Optional(Type.Boolean()),
   /** Set if the member stores no writes, because its data files were deleted. */
   hasLostData: Type.Optional(Type.Boolean()),
-  /** Absent on releases without encryption at rest. */
-  encryption: Type.Optional(EncryptionShape),
-  isDiskFull: Type.Optional(Type.Boolean()),
+  encryption: EncryptionShape,
+  isDiskFull: Type.Boolean(),
   /** Whether a client certificate identifies a user. */
-  acceptsCertificates: Type.Optional(Type.Boolean()),
+  acceptsCertificates: Type.Boolean(),
   stall: Type.Optional(Type.Object({ cause: oneOf(...stallCauses), seconds: Type.Number() })),
   logBytes: Type.Number(),
   fsyncP99Ms: Type.Optional(Type.Number()),
@@ -177,12 +171,13 @@ export const MemberStatusShape = Type.Object({
   alarms: Type.Array(Type.Object({ type: oneOf("nospace", "corrupt"), member: Type.String() })),
   events: Type.Array(ClusterEventShape),
   quotas: Type.Optional(QuotaStatusShape),
-  pace: Type.Optional(PaceShape),
-  recent: Type.Optional(RecentOutcomesShape),
+  pace: PaceShape,
+  recent: RecentOutcomesShape,
   /** What managed mode waits for. Absent unless the member runs in managed mode. */
   waiting: Type.Optional(Type.Array(WaitShape)),
-  /** The names of the members that were recently added in this member's console, by id. */
+  /** The names and client URLs of the members that were recently added in this member's console, by id. */
   expectedNames: Type.Optional(Type.Record(Type.String(), Type.String())),
+  expectedClientUrls: Type.Optional(Type.Record(Type.String(), Type.String())),
 });
 export type MemberStatus = Readonly<Static<typeof MemberStatusShape>>;
 
@@ -244,6 +239,7 @@ export class OwnStatus {
   readonly series = new Series();
   readonly day = new Series("day");
   readonly expectedNames = new Map<string, string>();
+  readonly expectedClientUrls = new Map<string, string>();
   readonly #historyShare = new HistoryShare();
   readonly #self: string;
   readonly #startedAtMs: number;
@@ -259,7 +255,7 @@ export class OwnStatus {
   #recent: Figures[] = [];
   #pace: Pace | undefined;
   /** Cached until the next {@link sample}. */
-  #outcomes: MemberStatus["recent"];
+  #outcomes: MemberStatus["recent"] | undefined;
   /** The longest event loop stall since the last point was added to `series`. */
   #stallMs = 0;
   #sampledAtMs = Number.NEGATIVE_INFINITY;
@@ -489,7 +485,6 @@ export class OwnStatus {
         ...present("verifiedAtMs", member.storage.scrub.verifiedAtMs),
         ...present("progress", member.storage.scrub.share),
       },
-      pausedJobs: member.pausedJobs(),
       conditions: member.conditions.list().map(sentCondition),
       ...(member.fence.reason !== undefined && { isFenced: true }),
       ...(member.options.forceNewCluster === true && !member.options.managed && { isForceSpent: true }),
@@ -536,7 +531,10 @@ export class OwnStatus {
         },
       ),
       ...(member.managed.isEnabled && { waiting: member.managed.waiting }),
-      ...(this.expectedNames.size > 0 && { expectedNames: Object.fromEntries(this.expectedNames) }),
+      ...(this.expectedNames.size > 0 && {
+        expectedNames: Object.fromEntries(this.expectedNames),
+        expectedClientUrls: Object.fromEntries(this.expectedClientUrls),
+      }),
       alarms: this.#alarms(),
       events: this.#events.latest.slice(0, eventsTold),
       ...present("quotas", quotaStatusOf(member.quotaMonitor)),

@@ -58,7 +58,7 @@ test.each([
 
 test.each([
   ["has not searched its data directory", { state: "not-checked" }, "Do not"],
-  ["is older, and gives no reason", { state: "failed" }, "Do not"],
+  ["gives no reason", { state: "failed" }, "Do not"],
   ["keeps a data key", { state: "not-checked", reason: "data-key" }, "No other"],
   ["has backups for an old identity", { state: "failed", reason: "backup-identity" }, "No other"],
 ] as const)("the summary of the master keys while a member %s", (_, result, start) => {

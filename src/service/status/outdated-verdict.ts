@@ -69,6 +69,17 @@ function newestOf(members: readonly JudgedMember[]): JudgedMember | undefined {
   )[0];
 }
 
+/** The member to force if none is outdated. Nothing is known about the data of those that do not respond. */
+export function survivorIn(answering: readonly JudgedMember[]): Pick<Remedies, "choice" | "survivor"> {
+  const survivor = newestOf(answering)?.name;
+  if (survivor === undefined) return {};
+  const why =
+    answering.length === 1
+      ? "the only voting member that responds"
+      : "which has the newest data of the members that respond";
+  return { survivor, choice: `Choose ${survivor}, ${why}.` };
+}
+
 function recoveryOn(
   member: JudgedMember | undefined,
   outdated: string,

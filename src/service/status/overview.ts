@@ -206,6 +206,14 @@ export class Overview {
     await answerOf(this.member.calls.callLeader(moveLeaderMethod, to, timeoutMs));
   }
 
+  /** Resolves with true as soon as this member has been removed, or with false after `waitMs`. */
+  async isRemovedWithin(waitMs: number): Promise<boolean> {
+    const { member } = this;
+    const endMs = member.monotonicMs() + waitMs;
+    while (!member.view.isRemoved && !member.stopping && member.monotonicMs() < endMs) await member.pause(20);
+    return member.view.isRemoved;
+  }
+
   /** The members with this id or name, as far as this member has applied the membership changes. */
   membersCalled(text: string): MemberRecord[] {
     return membersCalled(this.member.state.cluster.members(), text);

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { type Observed, RecentEvents, reworded } from "./recent-events";
+import { type Observed, RecentEvents } from "./recent-events";
 import { marks } from "./series";
 
 const m1 = { id: "1".repeat(16), name: "m1", learner: false };
@@ -53,7 +53,7 @@ test("enabling and disabling authentication are events", () => {
   ]);
 });
 
-test("the events of an older release get the current wording, so that they are listed once", () => {
+test("the events that all members observe keep their wording, by which they are merged across releases", () => {
   const members = [m1, { ...m5, learner: false }];
   const reached = new Set([m5.id]);
   const current = seen(
@@ -63,18 +63,15 @@ test("the events of an older release get the current wording, so that they are l
     { members, leader: undefined, alarms: [{ type: "nospace", member: m1.id }] },
     { members, reached, term: 3 },
   );
-  const earlier = [
-    "m5 added as a voter",
-    "The leader was lost",
-    "m5 cannot be reached",
-    "Alarm NOSPACE raised for m1",
-    "m1 leads in term 3",
-    "m5 is reached again",
-    "Alarm NOSPACE of m1 disarmed",
-  ];
-  expect(current.slice(2)).toEqual(
-    earlier.map((text) => reworded({ atMs: 0, seenBy: m1.id, tone: "ok", text }).text),
-  );
+  expect(current.slice(2)).toEqual([
+    "m5 added as a voting member",
+    "Leader lost",
+    "m5 is unreachable",
+    "NOSPACE alarm raised for m1",
+    "m1 elected leader (term 3)",
+    "m5 is reachable again",
+    "NOSPACE alarm disarmed for m1",
+  ]);
 });
 
 test("repeated stalls are reported once, and elections and snapshots leave markers", () => {

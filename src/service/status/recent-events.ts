@@ -8,6 +8,8 @@ import { isCurrent } from "../../member/backlog";
 import { oneOf } from "../../member/requests/peer-json";
 import { millisecondsOf, written } from "../../base/text/format";
 import { isFreezeAlarm } from "../../base/domain/migration-freeze";
+import type { RecordReader } from "../../state/database/named-records";
+import { startsKind, startsName } from "../../state/lineage";
 import type { Step } from "../managed/state";
 import { marks } from "./series";
 
@@ -176,26 +178,6 @@ export class RecentEvents {
   }
 }
 
-// Older members, up to release 0.2.0, have these texts for events that all members observe.
-const earlierTexts = [
-  [/ leads in term (\d+)$/, " elected leader (term $1)"],
-  [/ (added as a|promoted to) voter$/, " $1 voting member"],
-  [/ cannot be reached$/, " is unreachable"],
-  [/ is reached again$/, " is reachable again"],
-  [/^The leader was lost$/, "Leader lost"],
-  [/^Alarm (\w+) raised for /, "$1 alarm raised for "],
-  [/^Alarm (\w+) of (.*) disarmed$/, "$1 alarm disarmed for $2"],
-] as const;
-
-/**
- * Translates an event text of an older release to the current wording. Events are merged by their text, so a cluster of
- * mixed releases would otherwise list the same event twice.
- */
-export function reworded(event: ClusterEvent): ClusterEvent {
-  const [pattern, text] = earlierTexts.find(([earlier]) => earlier.test(event.text)) ?? [];
-  return pattern === undefined ? event : { ...event, text: event.text.replace(pattern, text!) };
-}
-
 /**
  * Replaces a member id in an event's text with the member's name. The text has an id if the name was still unknown when
  * the event was recorded.
@@ -216,6 +198,16 @@ export function mergedEvents(lists: readonly (readonly ClusterEvent[])[], countM
     if (merged.length === countMax) break;
   }
   return merged;
+}
+
+/** Forced recoveries are read from the store, because they happen before a member starts to observe. */
+export function recoveryEvents(records: Pick<RecordReader, "get">, seenBy: string): ClusterEvent[] {
+  return (records.get(startsKind, startsName)?.value ?? []).map(({ atMs, revision }) => ({
+    atMs,
+    seenBy,
+    tone: "warn",
+    text: `Forced recovery: a new cluster started at revision ${revision}`,
+  }));
 }
 
 /** Adds the steps of managed mode. A step replaces the observed event for the same change. */

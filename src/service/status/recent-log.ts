@@ -20,7 +20,7 @@ const LineShape = Type.Object({
   atMs: Type.Number(),
   level: oneOf("info", "warn", "error"),
   text: Type.String(),
-  /** The other fields of the latest occurrence, as name=value. Releases up to 0.2.0 do not send them. */
+  /** The other fields of the latest occurrence, as name=value. Absent if there are none. */
   fields: Type.Optional(Type.String()),
   count: Type.Integer(),
 });

@@ -12,7 +12,7 @@ test.each(Object.keys(situations) as (keyof typeof situations)[])("%s", (name) =
     list.filter((one) => name === "sound" || !sound.some((same) => Bun.deepEquals(one, same)));
   expect<unknown>({
     verdict: report.verdict,
-    conditions: changed(report.conditions!, recorded.sound.conditions),
+    conditions: changed(report.conditions, recorded.sound.conditions),
     findings: changed(findings, recorded.sound.findings),
   }).toEqual(recorded[name]);
 });

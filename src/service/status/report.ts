@@ -6,7 +6,7 @@ import { type ManagedSummary, managedSummaryOf } from "../managed/state";
 import type { Deployment } from "../deployment/advice";
 import type { ClusterView, ViewFacts } from "./cluster-view";
 import type { EncryptionReport } from "./encryption";
-import { type BackupPlace, isInDataDirectory } from "../snapshots/last-backup";
+import type { BackupPlace } from "../snapshots/last-backup";
 import { isFresh, type MemberRole, type MemberState, type MemberView, roleOf, stateOf } from "./member-state";
 import type { Machine } from "./member-status";
 import type { QuotaReport } from "./quota-findings";
@@ -14,7 +14,7 @@ import type { ClusterEvent } from "./recent-events";
 import type { Verdict } from "./verdict";
 import type { StandbyStatus } from "../standby/status";
 
-/** Commands also read the reports of older releases, so every field that was added later is optional. */
+/** Commands also read the report of the previous release, so a new field is optional for one release. */
 export interface ClusterReport {
   readonly clusterId: string;
   readonly label?: NonNullable<ClusterView["label"]>;
@@ -23,20 +23,20 @@ export interface ClusterReport {
   readonly leader: string | null;
   readonly term: string;
   readonly revision: string;
-  readonly featureLevel?: number;
+  readonly featureLevel: number;
   readonly compactedRevision: string | null;
   readonly compactedAt: string | null;
-  readonly verdict: Omit<Verdict, "label" | "reasons" | "remedies"> & { label?: string; reasons: string[] };
-  readonly conditions?: ListedCondition[];
+  readonly verdict: Omit<Verdict, "reasons" | "remedies"> & { reasons: string[] };
+  readonly conditions: ListedCondition[];
   readonly members: MemberReport[];
   readonly alarms: ClusterView["alarms"][number][];
-  readonly deployment?: Deployment;
+  readonly deployment: Deployment;
   readonly standby?: StandbyStatus;
   readonly managed?: ManagedSummary;
   readonly backupSchedule: ScheduleReport | null;
   readonly lastBackup: (BackupPlace & { takenAt: string; revision: string }) | null;
   readonly quotas?: QuotaReport[];
-  readonly events?: (Pick<ClusterEvent, "seenBy" | "text"> & { time: string; level: EventLevel })[];
+  readonly events: (Pick<ClusterEvent, "seenBy" | "text"> & { time: string; level: EventLevel })[];
 }
 
 const eventLevels = { ok: "info", muted: "info", warn: "warn", bad: "error" } as const;
@@ -46,8 +46,8 @@ export interface MemberReport {
   readonly id: string;
   readonly name: string;
   readonly learner: boolean;
-  readonly role?: MemberRole;
-  readonly state?: MemberState;
+  readonly role: MemberRole;
+  readonly state: MemberState;
   readonly fenced?: boolean;
   readonly peerUrls: string[];
   readonly clientUrls: string[];
@@ -55,12 +55,13 @@ export interface MemberReport {
   readonly figures: Figures | null;
   readonly machine?: Omit<Machine, "fsyncP99Ms" | "certificates"> & {
     fsyncP99Ms: number | null;
-    certificates: { file: string; expiresAt: string; ofClient?: boolean }[];
+    certificates: { file: string; expiresAt: string; ofClient: boolean }[];
   };
 }
 
 export interface Figures {
   readonly version: string;
+  /** Absent while the member is not connected. */
   readonly featureLevel?: number;
   readonly settingsHash: string;
   readonly uptimeSeconds: number;
@@ -76,7 +77,7 @@ export interface Figures {
   readonly fsyncP99Ms: number | null;
   readonly reaches: string[];
   readonly openWithoutTls: boolean;
-  readonly encryption?: Omit<EncryptionReport, "dataKeyCreatedAtMs"> & { dataKeyCreatedAt?: string };
+  readonly encryption: Omit<EncryptionReport, "dataKeyCreatedAtMs"> & { dataKeyCreatedAt?: string };
 }
 
 const iso = (atMs: number): string => new Date(atMs).toISOString();
@@ -110,7 +111,7 @@ function figuresOf(member: MemberView): Figures | null {
     fsyncP99Ms: rounded(status.fsyncP99Ms),
     reaches: Object.keys(status.roundTripsMs),
     openWithoutTls: !status.posture.loopbackOnly && !status.posture.clientTls,
-    ...(status.encryption && { encryption: encryptionOf(status.encryption) }),
+    encryption: encryptionOf(status.encryption),
   };
 }
 
@@ -177,7 +178,7 @@ export function reportedFacts(
             takenAt: iso(lastBackup.takenAtMs),
             revision: String(lastBackup.revision),
             place: lastBackup.place,
-            inDataDirectory: isInDataDirectory(lastBackup),
+            inDataDirectory: lastBackup.inDataDirectory,
             ...(lastBackup.scheduled && { scheduled: true }),
           },
     ...(view.quotas && { quotas: [...view.quotas] }),

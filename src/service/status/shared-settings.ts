@@ -71,8 +71,5 @@ export function judgeShared(answers: readonly Answer[]): Condition {
   }
   return known.length === answers.length && known.length > 0
     ? verified(conditionName, "All members have the same settings and accept each other's tokens.")
-    : notChecked(
-        conditionName,
-        "Settings cannot be compared with members that are unreachable, starting or older.",
-      );
+    : notChecked(conditionName, "Settings cannot be compared with members that are unreachable or starting.");
 }

@@ -1,14 +1,13 @@
 /** Answers "is it safe to stop this member?". Nothing is cached: each voter is asked for each answer. */
 import { isMajority } from "../../base/domain/majority";
 import { refuseApplied } from "../../base/errors";
-import { stopRecheckLevel } from "../../base/feature-level";
 import { hex16, type MemberId } from "../../base/ids";
 import { membersCalled } from "../../base/domain/member-names";
 import type { MemberWith } from "../../member/member";
 import { unlessExpected } from "../../member/membership/quorum-guard";
 import { noBody, peerMethod } from "../../member/requests/peer-method";
 import type { Member as MemberRecord } from "../../proto/gen/etcd/rpc_pb";
-import { recheckMethod, statusMethod } from "./cluster-status";
+import { recheckMethod } from "./cluster-status";
 import {
   judgeStop,
   judgeWithoutQuorum,
@@ -18,7 +17,7 @@ import {
   type VoterReport,
 } from "./stop-verdict";
 
-/** Has a member ask its KMS or key command now. Its conditions then have the result. Unknown up to release 0.5.0. */
+/** Has a member ask its KMS or key command now. Its conditions then have the result. */
 export const masterKeyMethod = peerMethod("check-master-key", noBody, noBody, 3_500);
 
 export interface StopReport extends StopVerdict {
@@ -51,7 +50,8 @@ export class StopCheck {
     const reportOf = async ({ ID, name }: MemberRecord): Promise<ReportingVoter> => {
       const evidence = roll.members.find(({ id }) => id === hex16(ID))?.report;
       // A busy member may answer the guard in time, but not this call.
-      const status = evidence && ((await this.#ask(ID)) ?? { alarms: [], isUnconfirmed: true });
+      const status =
+        evidence && ((await this.#ask(ID)) ?? { alarms: [], conditions: [], isUnconfirmed: true });
       return { id: hex16(ID), name: name || hex16(ID), report: evidence && { ...status!, ...evidence } };
     };
     const [asked, ...reports] = await Promise.all(
@@ -76,11 +76,8 @@ export class StopCheck {
 
   async #ask(id: MemberId): Promise<VoterReport | undefined> {
     const member = this.member;
-    const level = member.newestLevelOf(id);
-    if (level === undefined) return undefined;
+    if (member.newestLevelOf(id) === undefined) return undefined;
     await unlessExpected(member.calls.call(id, masterKeyMethod, undefined));
-    return unlessExpected(
-      member.calls.call(id, level >= stopRecheckLevel ? recheckMethod : statusMethod, undefined),
-    );
+    return unlessExpected(member.calls.call(id, recheckMethod, undefined));
   }
 }

@@ -14,6 +14,7 @@ function verdictOf(size: number, change: object | null = {}, stopped = "m1", own
     persisted: 100,
     roundTripsMs,
     alarms: [],
+    conditions: [],
   };
   const reportOf = (name: string) =>
     name !== "m2"
@@ -101,7 +102,11 @@ test("another unconfirmed voter makes the answer unknown only if the quorum depe
 
 test("without a quorum, only the member's own state gives an answer", () => {
   const answerTo = (report: object) =>
-    judgeWithoutQuorum({ id: "m1", name: "m1", report: report as VoterReport }).answer;
+    judgeWithoutQuorum({
+      id: "m1",
+      name: "m1",
+      report: { conditions: [], ...report } as unknown as VoterReport,
+    }).answer;
   const conditions = [{ name: "restart-files", state: "failed", text: "Deleted." }];
   expect([{}, { isFenced: true }, { conditions }].map(answerTo)).toEqual(["unknown", "safe", "unsafe"]);
 });

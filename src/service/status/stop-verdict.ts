@@ -47,7 +47,7 @@ interface Finding {
   readonly text: string;
 }
 
-/** Why the member would not start again with its data. Releases up to 0.4.0 do not report this. */
+/** Why the member would not start again with its data. */
 function restartProblemOf(report: VoterReport): string | undefined {
   const failure = receivedConditions(report).find(
     (one) => ["restart-files", "log-scrub"].includes(one.name) && outcomeOf(one) === "failed",

@@ -36,7 +36,7 @@ function memberOf(number: number, numbers: readonly number[], situation: Situati
     autoCompaction: true,
     syncs: true,
     fsyncP99Ms: 1,
-    certificates: [{ file: "a.crt", atMs: nowMs + 365 * dayMs }],
+    certificates: [{ file: "a.crt", atMs: nowMs + 365 * dayMs, ofClient: false }],
     settings: { "election-timeout": "1000" },
     ...own.machine,
   };
@@ -54,6 +54,7 @@ function memberOf(number: number, numbers: readonly number[], situation: Situati
     diskFreeBytes: 100 * gibibyte,
     diskFreeShare: 0.5,
     isDiskFull: false,
+    encryption: { state: "off", progress: 1, pending: [] },
     acceptsCertificates: true,
     fsyncP99Ms: 1,
     roundTripsMs: Object.fromEntries(reached.map((other) => [idOf(other), 1])),
@@ -96,8 +97,15 @@ export function assessed(situation: Situation) {
     compactedAtMs: undefined,
     featureLevel: 7,
     members,
+    removedMembers: 0,
     alarms: [],
-    lastBackup: { takenAtMs: nowMs, revision: 9, place: "in a scheduled destination", scheduled: true },
+    lastBackup: {
+      takenAtMs: nowMs,
+      revision: 9,
+      place: "in a scheduled destination",
+      scheduled: true,
+      inDataDirectory: false,
+    },
     backupSchedule: { overdue: false },
     deployment: cluster?.managed === undefined ? "static" : "managed",
     quotas: [],
@@ -122,14 +130,14 @@ function managed(changes: Partial<ManagedState>): Situation {
   };
 }
 
-const certificate = (file: string, days: number): Situation => ({
-  machine: { certificates: [{ file, atMs: nowMs + days * dayMs }] },
+const certificate = (file: string, days: number, ofClient = false): Situation => ({
+  machine: { certificates: [{ file, atMs: nowMs + days * dayMs, ofClient }] },
 });
 const alarm = (type: "nospace" | "corrupt", member: string): Situation => ({
   cluster: { alarms: [{ type, member }] },
 });
 const encrypted = { state: "encrypted", progress: 1, masterKeyId: "a", masterKeyVerified: true } as const;
-const encryption = (changes: Partial<NonNullable<MemberStatus["encryption"]>>): Situation => ({
+const encryption = (changes: Partial<MemberStatus["encryption"]>): Situation => ({
   all: { encryption: { ...encrypted, pending: [] } },
   status: { encryption: { ...encrypted, pending: [], ...changes } },
   cluster: { backupSchedule: { overdue: false, encrypted: true } },
@@ -144,7 +152,6 @@ const pace = {
 };
 const failure = { state: "failed", text: "Result.", remedy: "Remedy." } as const;
 
-/** The members report what release 0.5.0 would. */
 export const situations = {
   sound: {},
   "one of three is down": { down: [3] },
@@ -205,7 +212,7 @@ export const situations = {
   "certificate 29 days": certificate("a.crt", 29),
   "certificate 20 days": certificate("a.crt", 20),
   "certificate expired": certificate("a.crt", -2),
-  "client certificate expired": certificate("client certificate of web", -2),
+  "client certificate expired": certificate("client certificate of web", -2, true),
   "no TLS": {
     status: { posture: { clientTls: false, peerTls: true, adminToken: false, loopbackOnly: false } },
   },
@@ -219,11 +226,11 @@ export const situations = {
   "snapshot in the data directory": {
     cluster: {
       backupSchedule: undefined,
-      lastBackup: { takenAtMs: nowMs, revision: 9, place: "stored on m1" },
+      lastBackup: { takenAtMs: nowMs, revision: 9, place: "stored on m1", inDataDirectory: true },
     },
   },
   encrypted: encryption({}),
   encrypting: encryption({ state: "encrypting", progress: 0.5 }),
-  "KMS unavailable": encryption({ problem: "master key: down" }),
+  "KMS unavailable": encryption({ problem: "master key: down", masterKeyFailing: true }),
   "conversion fails": encryption({ problem: "log: disk full" }),
 } satisfies Record<string, Situation>;

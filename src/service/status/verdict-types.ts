@@ -47,7 +47,7 @@ export interface Remedies {
   readonly safe: readonly string[];
   /** A forced recovery, which can lose acknowledged writes. Absent if it would be wrong or have no effect. */
   readonly forced?: string;
-  /** Says which member to force. Set only if a member is outdated, because that one may have the highest Raft index. */
+  /** Says which member to force, and why. */
   readonly choice?: string;
   /** The name of that member, if it responds. */
   readonly survivor?: string;
@@ -86,6 +86,17 @@ export function outOfService(
   if (fenced.length === 0) return unreachable(silent);
   const text = `${named(fenced)} ${fenced.length === 1 ? "is fenced because its" : "are fenced because their"} data differs`;
   return silent.length === 0 ? text : `${text}, and ${unreachable(silent)}`;
+}
+
+/** The next step for a cluster that is growing. Undefined if it has no learner. */
+export function learnerAdvice(
+  members: readonly Pick<JudgedMember, "name" | "expectedName" | "id" | "learner">[],
+): string | undefined {
+  const learner = members.find((member) => member.learner);
+  if (learner === undefined) return undefined;
+  return learner.name === ""
+    ? `Start the learner ${named([learner])}.`
+    : `Promote the learner ${learner.name} when it is in sync.`;
 }
 
 /** Returns "m1", "m1 and m2" or "m1, m2 and m3". */

@@ -172,8 +172,19 @@ test("reachable members without a leader are reported as electing", () => {
     "no-quorum: There is no leader; an election is in progress.",
   );
   expect(of([member("1", { leader: undefined }), member("2"), member("3")])).toBe(
-    "at-risk: This member has no leader, but other members do.",
+    "at-risk: This member cannot reach a leader.",
   );
+});
+
+test("the next step for a learner replaces the advice to add members", () => {
+  const reasons = (name: string) =>
+    judge({
+      self: "1",
+      members: [member("1"), member("2", { learner: true, name, expectedName: "n2" })],
+      alarms: [],
+    }).reasons;
+  expect(reasons("n2")).toEqual(["Promote the learner n2 when it is in sync."]);
+  expect(reasons("")[0]).toBe("Start the learner n2.");
 });
 
 test("CORRUPT and NOSPACE alarms determine the verdict of a reachable cluster", () => {

@@ -15,11 +15,12 @@ import { foreignPeersIn, isProblem, isUnhealthy, outcomeOf, reasonsOf } from "./
 import { failingRequests } from "./failing-requests";
 import { downAdvice, lostQuorumRemedies, managedFindings } from "./managed-verdict";
 import { isFresh, lagWarningMs } from "./member-state";
-import { outdatedIn, outdatedOutage } from "./outdated-verdict";
+import { outdatedIn, outdatedOutage, survivorIn } from "./outdated-verdict";
 import {
   canWrite,
   type JudgedAlarm,
   type JudgedMember,
+  learnerAdvice,
   named,
   type Obstacle,
   outOfService,
@@ -141,7 +142,7 @@ export function judge({ members, ...cluster }: Judged, sight: Visibility = fullV
       name !== "scrub" || !members.some(({ id, isDamaged }) => id === member && isDamaged),
   );
   const basic = withLostFiles(
-    worstOf(candidatesOf({ ...cluster, conditions, members: started })),
+    worstOf(candidatesOf({ ...cluster, conditions, members: started }, learnerAdvice(members))),
     serving,
     conditions,
   );
@@ -251,10 +252,12 @@ interface Cluster extends Required<Omit<Judged, "standby">>, Pick<Judged, "stand
   readonly notes: readonly string[];
   /** What the failed and overdue conditions say. */
   readonly dangers: readonly string[];
+  /** The advice for promoting the learners. Undefined if there are none. */
+  readonly promotion: string | undefined;
 }
 
 /** Yields every verdict that applies. */
-function* candidatesOf(judged: Judged): Generator<Verdict> {
+function* candidatesOf(judged: Judged, promotion: string | undefined): Generator<Verdict> {
   const { self, members, conditions = [], isMigrationTarget = false, managed } = judged;
   const { deployment = managed === undefined ? "static" : "managed" } = judged;
   const own = members.find(({ id }) => id === self);
@@ -272,11 +275,10 @@ function* candidatesOf(judged: Judged): Generator<Verdict> {
   const absences = silent.map((member) => `${unreachable([member])}.`);
   if (fenced.length > 0) absences.unshift(`${outOfService([], fenced)}.`);
   const notes = cut === undefined ? [] : [cut];
-  if (own.leader === undefined && own.isFenced !== true)
-    notes.unshift("This member has no leader, but other members do.");
+  if (own.leader === undefined && own.isFenced !== true) notes.unshift("This member cannot reach a leader.");
   const dangers = reasonsOf(conditions.filter(isUnhealthy));
   const groups = { own, voters, silent, fenced, serving, answering };
-  const findings = { spare, cut, absences, notes, dangers };
+  const findings = { spare, cut, absences, notes, dangers, promotion };
   const cluster = { ...judged, conditions, isMigrationTarget, managed, deployment, ...groups, ...findings };
   for (const part of [corruption, outages, degradations, risks]) yield* part(cluster);
 }
@@ -310,11 +312,14 @@ function* outages(cluster: Cluster): Generator<Verdict> {
     const down = voters.filter((voter) => !isFresh(voter));
     // Forcing this member would revive a cluster that has been replaced.
     const isReplaced = managed?.waiting.some(({ reason }) => reason === "other-cluster") === true;
-    // Members that run in another cluster must be neither started nor given up as lost. The condition has the remedy.
+    // Members that run in another cluster or on an incompatible release must be neither started nor given up as lost. The condition has the remedy.
     const remedies: Remedies = foreignPeersIn(cluster.conditions)
       ? { safe: [] }
       : outage === undefined || isReplaced
-        ? lostQuorumRemedies(managed, deployment, down, own.name, own.isForceSpent)
+        ? {
+            ...lostQuorumRemedies(managed, deployment, down, own.name, own.isForceSpent),
+            ...survivorIn(answering),
+          }
         : outage.remedies;
     const lost = verdict(
       "no-quorum",
@@ -394,7 +399,7 @@ function* risks(cluster: Cluster): Generator<Verdict> {
   }
   // If the intended size is larger, managed mode has its own advice.
   const growth = (advice: string): string[] => {
-    if (managed?.size === undefined) return [advice];
+    if (managed?.size === undefined) return [cluster.promotion ?? advice];
     return managed.size < 3 ? [`${advice} ${growAdvice(deployment, voters.length)}`] : [];
   };
   if (voters.length === 1) {

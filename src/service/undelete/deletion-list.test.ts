@@ -215,6 +215,26 @@ test("the deletions just before are reported, if they may belong to the same acc
   });
 });
 
+test("a larger deletion long before is reported until its keys exist again", async () => {
+  const store = withKeys(["jobs/a", "jobs/b", "jobs/c"]);
+  store.removalsMax = 100;
+  const revision = store.state.revision + 1;
+  for (const name of "abc") store.remove(`jobs/${name}`);
+  for (const name of ["tmp1", "tmp2"]) {
+    store.nowMs += 6_000;
+    store.put(`jobs/${name}`);
+    store.remove(`jobs/${name}`);
+  }
+  const target = { kind: "prefix", name: "jobs/" } as const;
+  expect(await store.find(target)).toMatchObject({
+    first: { firstKey: "jobs/tmp2" },
+    earlier: undefined,
+    larger: { keys: 3, revision },
+  });
+  for (const name of "abc") store.put(`jobs/${name}`);
+  expect(await store.find(target)).toMatchObject({ larger: undefined });
+});
+
 test("under a prefix, an object that has a controller counts like any other", async () => {
   const store = withShop();
   const secrets = ["a", "b", "c", "d"].map((name) => `/registry/secrets/shop/${name}`);

@@ -16,6 +16,8 @@ export interface ListedDeletion {
   readonly writer: Writer | undefined;
   /** Includes contents and dependents, but not pods, events and the like. */
   readonly keys: number;
+  /** The number of deleted keys that have not been recreated. */
+  readonly missing: number;
   /** False if the target alone selects a later deletion, so that `revision` must be specified too. */
   readonly isLatest: boolean;
   /** True if encryption hides when the deletion began. `revision` and `timeMs` are then those of its end. */
@@ -24,11 +26,15 @@ export interface ListedDeletion {
 
 type Pace = () => Promise<void>;
 
-interface Group {
+type Count = Pick<Removal, "keys" | "missing">;
+
+interface Group extends Count {
   readonly target: Target;
   readonly first: Removal;
-  readonly keys: number;
 }
+
+const none: Count = { keys: 0, missing: 0 };
+const sum = (a: Count, b: Count): Count => ({ keys: a.keys + b.keys, missing: a.missing + b.missing });
 
 /** Up to this many owners that were deleted together get a row each. More share the row of their prefix. */
 const separateOwnersMax = 3;
@@ -64,11 +70,13 @@ export async function listDeletions(
       largest = [...largest, group].sort(byWeight).slice(0, rowsMax);
   }
   const rows: ListedDeletion[] = [];
-  for (const { target, first, keys } of largest.sort((a, b) => b.first.revision - a.first.revision)) {
+  for (const { target, first, keys, missing } of largest.sort(
+    (a, b) => b.first.revision - a.first.revision,
+  )) {
     const { revision, timeMs, writer, object } = first;
     const isLatest = (await latestStartOf(target, removals, pace)) === revision;
     const needsTime = object !== undefined && hidesStartOfDeletion(object);
-    rows.push({ target, revision: revision - 1, timeMs, writer, keys, isLatest, needsTime });
+    rows.push({ target, revision: revision - 1, timeMs, writer, keys, missing, isLatest, needsTime });
   }
   return { rows, total };
 }
@@ -77,7 +85,7 @@ export async function listDeletions(
  * Attributes each removal to the deletion of a container or an owner that caused it. Returns the remaining removals,
  * oldest first, each with the number of keys that it has caused to be deleted.
  */
-async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Removal, number>> {
+async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Removal, Count>> {
   const containers = new Map<string, Removal[]>();
   for (const removal of removals) {
     if (removal.object && isContainer(removal.object))
@@ -91,7 +99,7 @@ async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Re
         ({ object, ...one }) =>
           revision > (object!.isEncrypted ? one.createdBy : one.revision) && revision < object!.endedAt,
       );
-  const caused = new Map<Removal, number>();
+  const caused = new Map<Removal, Count>();
   const roots = new Map<Removal, Removal>();
   const latestByUid = new Map<string, Removal>();
   // An undelete preserves UIDs. Attribute a removal to a deleted owner only if the object was created before that deletion.
@@ -107,7 +115,7 @@ async function rootsOf(removals: readonly Removal[], pace: Pace): Promise<Map<Re
     const root = roots.get(cause) ?? cause;
     roots.set(removal, root);
     if (object !== undefined && !object.isEncrypted) latestByUid.set(object.uid, removal);
-    caused.set(root, (caused.get(root) ?? 0) + (root === removal ? 0 : removal.keys));
+    caused.set(root, sum(caused.get(root) ?? none, root === removal ? none : removal));
   }
   return caused;
 }
@@ -130,22 +138,23 @@ function seriesNameOf(removal: Removal): string {
 /** Routine removals get no row of their own, but are counted as part of a larger deletion. */
 const isRoutine = ({ object }: Removal): boolean => object !== undefined && isPruned(object);
 
-async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): AsyncGenerator<Group> {
+async function* groupsOf(caused: ReadonlyMap<Removal, Count>, pace: Pace): AsyncGenerator<Group> {
   const alone = (root: Removal): Group => ({
     target:
       root.object?.type === namespaceType
         ? { kind: "namespace", name: lastSegmentOf(root.firstKey), apiPrefix: root.object.prefix }
         : { kind: "key", name: root.firstKey },
     first: root,
-    keys: root.keys + caused.get(root)!,
+    ...sum(root, caused.get(root)!),
   });
-  type Open = { readonly period: Period; readonly roots: Removal[]; causedKeys: number };
+  type Open = { readonly period: Period; readonly roots: Removal[]; causedKeys: Count };
   function closed({ period, roots, causedKeys }: Open): Group[] {
-    const areFewOwners = roots.length <= separateOwnersMax && roots.every((root) => caused.get(root)! > 0);
+    const areFewOwners =
+      roots.length <= separateOwnersMax && roots.every((root) => caused.get(root)!.keys > 0);
     if (period.keys === 1 || areFewOwners || roots.every(isRoutine))
       return roots.filter((root) => !isRoutine(root)).map(alone);
     const target = { kind: "prefix", name: commonPrefixOf(period) } as const;
-    return [{ target, first: period.first, keys: period.keys + causedKeys }];
+    return [{ target, first: period.first, ...sum(period, causedKeys) }];
   }
   const open = new Map<string, Open>();
   for (const root of [...caused.keys()].toReversed()) {
@@ -158,7 +167,7 @@ async function* groupsOf(caused: ReadonlyMap<Removal, number>, pace: Pace): Asyn
     const later = open.get(name);
     if (later?.period.extend(root) === true) {
       later.roots.push(root);
-      later.causedKeys += caused.get(root)!;
+      later.causedKeys = sum(later.causedKeys, caused.get(root)!);
       continue;
     }
     if (later !== undefined) yield* closed(later);

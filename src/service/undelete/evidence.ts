@@ -28,6 +28,11 @@ export interface Survivors {
   hasLease(id: bigint): boolean;
 }
 
+/** A deletion before the one that was found. Its revision is that of its first removal. */
+export interface EarlierDeletion extends Instant {
+  readonly keys: number;
+}
+
 interface ExactFinding {
   readonly kind: "exact";
   readonly first: Removal;
@@ -35,7 +40,9 @@ interface ExactFinding {
   /** True if the deletion began so close to the end of the evidence that it may have begun before. */
   readonly mayBeEarlier: boolean;
   /** The same writer's removals just before, which count as another deletion, but may belong to the same accident. */
-  readonly earlier: (Instant & { readonly keys: number }) | undefined;
+  readonly earlier: EarlierDeletion | undefined;
+  /** Under a prefix: of the deletions before those, the one with the most missing keys, if it has more than the latest. */
+  readonly larger: EarlierDeletion | undefined;
 }
 
 export type Finding = ExactFinding | { readonly kind: "gap"; readonly gap: Gap } | { readonly kind: "none" };
@@ -43,7 +50,11 @@ export type Finding = ExactFinding | { readonly kind: "gap"; readonly gap: Gap }
 /** The latest deletion, as far as the removals until now show it. */
 class Latest {
   readonly period: Period;
-  #earlier: ExactFinding["earlier"];
+  #earlier: EarlierDeletion | undefined;
+  #isComplete = false;
+  /** The deletions under a prefix, and each writer's oldest. */
+  readonly #periods: Period[] = [];
+  readonly #oldestByWriter = new Map<string, Period>();
 
   /** Only the deletion of a prefix can have several removals. */
   constructor(
@@ -54,16 +65,33 @@ class Latest {
     this.period = new Period(last);
   }
 
-  /** Returns false if neither this removal nor an earlier one matters. */
-  offer(removal: Removal, series: string | undefined): boolean {
+  offer(removal: Removal, series: string | undefined): void {
     const { period } = this;
-    if (!isShortlyBefore(removal, this.#earlier ?? period.first)) return false;
-    if (writerNameOf(removal) !== writerNameOf(period.first)) return true;
+    this.#isComplete ||= !isShortlyBefore(removal, this.#earlier ?? period.first);
+    if (this.#isComplete) this.mayGrow = false;
+    if (this.#isComplete || writerNameOf(removal) !== writerNameOf(period.first)) return;
     this.mayGrow &&= period.extend(removal);
     const { revision, timeMs, keys } = removal;
     if (this.mayGrow) this.series = series;
     else this.#earlier = { revision, timeMs, keys: keys + (this.#earlier?.keys ?? 0) };
-    return true;
+  }
+
+  /** Makes the removal part of a candidate for `larger`. */
+  group(removal: Removal): void {
+    const writer = writerNameOf(removal);
+    if (this.#oldestByWriter.get(writer)?.extend(removal) === true) return;
+    const period = new Period(removal);
+    this.#periods.push(period);
+    this.#oldestByWriter.set(writer, period);
+  }
+
+  #larger(): EarlierDeletion | undefined {
+    const { revision } = this.#earlier ?? this.period.first;
+    let largest = this.period;
+    for (const one of this.#periods)
+      if (one.first.revision < revision && one.missing > largest.missing) largest = one;
+    const { first, keys } = largest;
+    return largest === this.period ? undefined : { revision: first.revision, timeMs: first.timeMs, keys };
   }
 
   finding(mayBeEarlier: boolean): Finding {
@@ -73,6 +101,7 @@ class Latest {
       series: this.series,
       mayBeEarlier,
       earlier: this.#earlier,
+      larger: this.#larger(),
     };
   }
 }
@@ -98,7 +127,8 @@ export async function findLatest(
         // In a backup, the lease may still have been alive.
         if (isPrefix && removal.lease !== undefined && !now.hasLease(removal.lease)) continue;
         if (latest === undefined) latest = new Latest(removal, series, isPrefix);
-        else if (!latest.offer(removal, series)) return latest.finding(false);
+        else latest.offer(removal, series);
+        if (isPrefix) latest.group(removal);
         if (target.kind === "key") return latest.finding(false);
       }
     }

@@ -4,7 +4,7 @@ import { GrpcCode, StoreError } from "../../base/errors";
 import { plural } from "../../base/text/format";
 import { hidesStartOfDeletion } from "../../values/kubernetes/deletion-rules";
 import { type DeletionLoad, type FileSource, partOf, type Previews } from "../restore/previews";
-import type { Finding } from "./evidence";
+import type { EarlierDeletion, Finding } from "./evidence";
 import { type KeySource, snapshotSource, versionsOf } from "./key-source";
 import { objectsNow, survivorsOf } from "./local-store";
 import { outdatedKeysOf } from "./outdated-keys";
@@ -32,6 +32,8 @@ export interface OpenedDeletion {
   readonly survivors: number;
   readonly source: string;
   readonly warnings: readonly string[];
+  /** Set if the search may have missed another deletion of the target. */
+  readonly unsearched?: string | undefined;
 }
 
 export interface OpenerParts extends SearchParts {
@@ -41,6 +43,10 @@ export interface OpenerParts extends SearchParts {
 const chosenPointWarning =
   "all missing keys are restored as they were at the chosen point, including keys that were deleted later; " +
   "writes after that point are not restored";
+
+export const omittedWarning = (earlier: EarlierDeletion): string =>
+  `this does not include the deletion of ${plural(earlier.keys, "more key")} before it, back to ${instantText(earlier)}; if that was part of ` +
+  `the accident, undelete with --to-revision ${earlier.revision - 1}`;
 
 const notFound = (text: string): StoreError => new StoreError(GrpcCode.notFound, text);
 
@@ -95,7 +101,7 @@ export class Opener {
     const opened = await this.#openFound(finding);
     // The revisions of another destination or series may be unrelated to those of this store.
     if (usesHistory(this.wanted)) await this.#warnOfOutdatedKeys(opened);
-    return opened;
+    return { ...opened, unsearched: search.unsearchedText(target.kind === "prefix") };
   }
 
   async #warnOfOutdatedKeys({ deletion, items }: OpenedDeletion): Promise<void> {
@@ -114,6 +120,7 @@ export class Opener {
     series,
     mayBeEarlier,
     earlier,
+    larger,
   }: Finding & { kind: "exact" }): Promise<OpenedDeletion> {
     const { target } = this.wanted;
     const { object, timeMs, writer } = first;
@@ -131,12 +138,8 @@ export class Opener {
       this.#warnings.push(
         "the time of this deletion is unknown, so it may include another one, or may have begun earlier; check the keys",
       );
-    if (earlier !== undefined)
-      this.#warnings.push(
-        `this does not include the deletion of ${plural(earlier.keys, "more key")} before it, back to ${instantText(earlier)}; if that was part of ` +
-          `the accident, undelete with --to-revision ${earlier.revision - 1}`,
-      );
-    const deletion = { target, revision: first.revision - 1, timeMs, writer, isExact: true };
+    const omitted = [larger, earlier].filter((one) => one !== undefined).sort((a, b) => b.keys - a.keys);
+    const deletion = { target, revision: first.revision - 1, timeMs, writer, isExact: true, omitted };
     const oldest = this.#history.isOpen ? this.#history.oldest : this.parts.member.state.compactedRevision;
     if (series === undefined && deletion.revision >= oldest) return this.#fromHistory(deletion);
     return this.#fromFile(await this.#backup({ revision: deletion.revision, series }), deletion);

@@ -29,7 +29,7 @@ export const unfinishedUndeleteMethod = peerMethod(
 
 /**
  * Throws if another member has an unfinished undelete of the target, from `revision` if that is given. The error is temporary, so that a command tries
- * its next endpoint. Members that are unreachable or run an older release are ignored.
+ * its next endpoint. Members that are unreachable are ignored.
  */
 export async function refuseIfUnfinishedElsewhere(
   member: MemberWith<"cluster" | "state">,

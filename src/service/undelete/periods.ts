@@ -28,12 +28,14 @@ export class Period {
   /** The removal with which the deletion began. */
   first: Removal;
   keys: number;
+  missing: number;
   firstKey: string;
   lastKey: string;
   #createdBy: Revision;
 
   constructor(last: Removal) {
     this.first = last;
+    this.missing = last.missing;
     ({ keys: this.keys, firstKey: this.firstKey, lastKey: this.lastKey, createdBy: this.#createdBy } = last);
   }
 
@@ -52,6 +54,7 @@ export class Period {
     if (isBeforeRangeDelete || !this.mayHaveBegunAt(earlier)) return false;
     this.first = earlier;
     this.keys += earlier.keys;
+    this.missing += earlier.missing;
     if (earlier.firstKey < this.firstKey) this.firstKey = earlier.firstKey;
     if (earlier.lastKey > this.lastKey) this.lastKey = earlier.lastKey;
     this.#createdBy = Math.max(this.#createdBy, earlier.createdBy);

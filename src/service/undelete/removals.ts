@@ -15,6 +15,8 @@ import { boundsOf, mayBeOwnKey, type Target } from "./target";
 export interface Removal {
   readonly revision: Revision;
   keys: number;
+  /** How many of them the scanned store lacks, or is still deleting. */
+  missing: number;
   readonly firstKey: string;
   lastKey: string;
   /** All these keys existed at this revision. */
@@ -215,15 +217,25 @@ export class RemovalScan {
       (lease !== 0n && granted === undefined);
     if (this.target.kind === "prefix" ? isRoutine : !isMeantBy(this.target, object)) return;
     const leaseIfAny = lease === 0n ? undefined : lease;
+    const missing = endedAt === Infinity || !state.store.index.find(key)!.live ? 1 : 0;
     const removal = this.#byRevision.get(revision);
     if (removal === undefined) {
-      const first = { revision, keys: 1, firstKey: key, lastKey: key, createdBy: create, lease: leaseIfAny };
+      const first = {
+        revision,
+        keys: 1,
+        missing,
+        firstKey: key,
+        lastKey: key,
+        createdBy: create,
+        lease: leaseIfAny,
+      };
       const isShortLived =
         this.target.kind === "prefix" && (granted?.grantedTtlSeconds ?? Infinity) <= shortLeaseSecondsMax;
       this.#byRevision.set(revision, { ...first, isShortLived, object: object && { ...object, endedAt } });
       return;
     }
     removal.keys++;
+    removal.missing += missing;
     removal.lastKey = key;
     removal.createdBy = Math.max(removal.createdBy, create);
     removal.lease &&= leaseIfAny;

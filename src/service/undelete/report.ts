@@ -5,6 +5,7 @@ import type { Revision } from "../../base/ids";
 import { plural } from "../../base/text/format";
 import type { Writer } from "../../state/history/writers";
 import type { ObjectsResult, Tally } from "../write-back/tally";
+import type { EarlierDeletion } from "./evidence";
 import type { Remark, UndeletePlan } from "./plan";
 import { isLarge, sizeText, usableBytesOf } from "../write-back/quota-space";
 import type { Space } from "../write-back/store";
@@ -19,6 +20,8 @@ export interface Deletion {
   readonly writer?: Writer | undefined;
   /** False if `revision` is only the last state that the backups have before the deletion. */
   readonly isExact: boolean;
+  /** Earlier deletions of the target that may be the accident, but are not undone. The largest is first. */
+  readonly omitted?: readonly EarlierDeletion[];
 }
 
 /** A key as text, or as base64url if it is not valid UTF-8. */

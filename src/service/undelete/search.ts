@@ -1,6 +1,7 @@
 /** Searches the retained history and then the backups for the latest deletion of a target. */
 import type { Identity } from "../../base/crypto/age/keys";
 import type { Revision } from "../../base/ids";
+import { plural } from "../../base/text/format";
 import { formatTime } from "../../base/text/time";
 import type { MemberWith } from "../../member/member";
 import { JobThread } from "../../storage/jobs/job-thread";
@@ -42,11 +43,19 @@ export const destinationOf = async (
 export const instantText = ({ revision, timeMs }: Instant): string =>
   timeMs === undefined ? `revision ${revision}` : formatTime(timeMs);
 
+const listedGapsMax = 5;
+
+/** Times have whole seconds, so only the revision tells on which side of a boundary a write is. */
+const boundaryText = ({ revision, timeMs }: Instant): string =>
+  `revision ${revision}${timeMs === undefined ? "" : ` (${formatTime(timeMs)})`}`;
+
 export class Search {
   /** The parts of the backups that could not be read. */
   readonly warnings: string[] = [];
   /** How far back the search has come. */
   readonly reached: { history?: Instant; backups?: Instant } = {};
+  /** The periods between backups that no archived log covers, newest first. */
+  readonly #gaps: { from: Instant; readonly until: Instant }[] = [];
   #destination: string | undefined;
   /** The time back to which the backups are searched. */
   readonly #earliestMs: number;
@@ -100,9 +109,42 @@ export class Search {
     for (let page; (page = await thread.run<SearchResult[]>(job, progress)).length > 0;)
       for (const result of page) {
         if (result.kind === "searched") this.reached.backups = result;
+        if (result.kind === "gap") this.#addGap(result.gap, this.reached.backups ?? start);
         if (result.kind === "warning") this.warnings.push(result.text);
         else yield result;
       }
+  }
+
+  #addGap(from: Instant, until: Instant): void {
+    // If the log reaches the store's newest revision, there is no gap.
+    if (until.revision === Infinity && from.revision === this.parts.member.state.revision) return;
+    const later = this.#gaps.at(-1);
+    if (later !== undefined && later.from.revision <= until.revision) later.from = from;
+    else this.#gaps.push({ from, until });
+  }
+
+  /** Completes "The search ...". `withEarlier` includes the time before all that was searched. */
+  unsearchedText(withEarlier: boolean): string | undefined {
+    const gaps = this.#gaps
+      .slice(0, listedGapsMax)
+      .map(
+        ({ from, until }) =>
+          `from ${boundaryText(from)} to ${until.revision === Infinity ? "now" : boundaryText(until)}`,
+      );
+    if (this.#gaps.length > gaps.length)
+      gaps.push(`in ${plural(this.#gaps.length - gaps.length, "earlier period")}`);
+    const start = this.reached.backups ?? this.reached.history;
+    // The backup's revision is older than the time at which the search has stopped.
+    const isCutOff = start !== undefined && start.timeMs === this.#earliestMs;
+    const parts = [
+      gaps.length > 0 &&
+        `could not see keys that were both created and deleted ${gaps.join(" or ")}, because no archived log covers that time`,
+      withEarlier &&
+        start !== undefined &&
+        (isCutOff || start.revision > 1) &&
+        `did not cover the time up to ${isCutOff ? instantText(start) : boundaryText(start)}`,
+    ];
+    return parts.filter((part) => part !== false).join(", and it ") || undefined;
   }
 
   /** `snapshot` names a stored snapshot that has been searched too. */
@@ -115,11 +157,14 @@ export class Search {
         (history.revision <= 1
           ? "the whole history"
           : `the retained history, back to ${instantText(history)}`),
-      backups && `the backups in ${destination!}, back to ${instantText(backups)}`,
+      backups &&
+        `the backups in ${destination!}${this.#gaps.length > 0 ? "" : `, back to ${instantText(backups)}`}`,
       snapshot && `the last state before the standby's gap, in snapshot ${snapshot}`,
     ].filter((place) => place !== undefined);
     const hasReachedSince = ((backups ?? history)?.timeMs ?? Infinity) <= this.#earliestMs;
+    const unsearched = this.unsearchedText(true);
     const hints = [
+      unsearched !== undefined && `the search ${unsearched}`,
       // Kubernetes can take minutes to delete an object. The history may show the final delete, but not the start.
       target.kind !== "prefix" &&
         history?.revision !== 1 &&

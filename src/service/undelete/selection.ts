@@ -39,7 +39,7 @@ const refusal = (text: string): StoreError => new StoreError(GrpcCode.failedPrec
 function requireFew(count: number): void {
   if (count > selectedKeysMax)
     throw refusal(
-      `the deletion has more than ${countOf(selectedKeysMax)} keys; choose a longer prefix, or use keelson restore --prefix with --keep-added`,
+      `the deletion has more than ${countOf(selectedKeysMax)} keys; choose a longer prefix, or restore the prefix to a point in time and keep the added keys`,
     );
 }
 

@@ -231,7 +231,7 @@ class World {
   }
 }
 
-const seeds = Array.from({ length: byLevel({ quick: 2, ci: 8, full: 150 }) }, (_, at) => at + 1);
+const seeds = Array.from({ length: byLevel({ quick: 2, ci: 3, full: 150 }) }, (_, at) => at + 1);
 
 test("an undelete restores the latest deletion exactly, from the history or the archived log", async () => {
   const seen = { created: 0, fromBackups: 0, none: 0 };

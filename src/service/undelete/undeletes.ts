@@ -9,12 +9,12 @@ import type { OpenedSnapshot } from "../../storage/jobs/opened-snapshot";
 import { type ListedDeletion, listDeletions } from "./deletion-list";
 import { pageKeysMax, snapshotSource, type Version, versionsOf } from "./key-source";
 import { objectsNow, wasDeletedRecently } from "./local-store";
-import { type OpenedDeletion, Opener, type OpenerParts } from "./opener";
+import { type OpenedDeletion, Opener, type OpenerParts, omittedWarning } from "./opener";
 import { refuseIfUnfinishedElsewhere, unfinishedUndeleteMethod } from "./other-members";
 import { outdatedKeysOf } from "./outdated-keys";
 import type { Instant } from "./periods";
 import { creationsOf, planUndelete, type UndeletePlan } from "./plan";
-import { type Deletion, type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
+import { type PlanReport, planReportOf, resultOf, type UndeleteResult } from "./report";
 import { RetainedHistory } from "./retained-history";
 import { destinationOf, usesHistory, type WantedDeletion } from "./search";
 import { isSameTarget, namedKeyOf, shown, targetText } from "./target";
@@ -95,7 +95,8 @@ export class Undeletes {
       async (load) => {
         const opened = await new Opener(this.parts, wanted, load).open();
         this.#opened.set(load.snapshot, opened);
-        const { deletion, items, source, warnings } = opened;
+        const { deletion, items, source } = opened;
+        const warnings = [...opened.warnings, ...(deletion.omitted ?? []).map(omittedWarning)];
         return { revision: deletion.revision, keys: items.length, source, warnings };
       },
     );
@@ -135,11 +136,17 @@ export class Undeletes {
   }
 
   /** Predicts what {@link undelete} does now. `keysMax` limits the list of keys to create. */
-  preview(id: string, keysMax: number, call: Call): Promise<PlanReport & { readonly deletion: Deletion }> {
-    return this.#use(id, async (opened) => ({
-      deletion: opened.deletion,
-      ...planReportOf(await this.#plan(opened, call), opened.survivors, keysMax),
-    }));
+  preview(
+    id: string,
+    keysMax: number,
+    call: Call,
+  ): Promise<PlanReport & Pick<OpenedDeletion, "deletion" | "warnings">> {
+    return this.#use(id, async (opened) => {
+      const { deletion, warnings, survivors, unsearched } = opened;
+      const report = planReportOf(await this.#plan(opened, call), survivors, keysMax);
+      const notes = unsearched === undefined ? report.notes : [...report.notes, `The search ${unsearched}.`];
+      return { ...report, notes, deletion, warnings };
+    });
   }
 
   /** Starts the job that creates the missing keys. It plans again, because the store may have changed since the preview. */

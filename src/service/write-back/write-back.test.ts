@@ -75,7 +75,8 @@ test.each([60, 63, 64])(
   async (count) => {
     const dependents = many("secrets", 63, { owner: deployment });
     const { batches } = await written({ ...many("configmaps", count), [deployment]: {}, ...dependents });
-    expect(batches.at(-1)).toEqual([deployment, ...Object.keys(dependents)]);
+    // Unrelated families are written concurrently, so they commit in any order.
+    expect(batches).toContainEqual([deployment, ...Object.keys(dependents)]);
   },
 );
 

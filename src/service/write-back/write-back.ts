@@ -211,9 +211,13 @@ export class WriteBack<Target extends ReadableStore = Store> {
       const parts = singleWrites([write]).map(
         (part) => [part, current.get(toBinaryString(part.key))] as const,
       );
-      if (parts.every(([{ base }, now]) => base === undefined || base === (now?.modRevision ?? 0n)))
-        rest.push(write);
-      else this.#count(parts.every(([part, now]) => isApplied(part, now)) ? "same" : "modified", write);
+      const changed = parts.find(
+        ([{ base }, now]) => base !== undefined && base !== (now?.modRevision ?? 0n),
+      );
+      if (changed === undefined) rest.push(write);
+      else if (parts.every(([part, now]) => isApplied(part, now))) this.#count("same", write);
+      // In a rename, the key that has changed may be the source.
+      else this.#count("modified", { ...write, key: changed[0].key });
     }
     if (rest.length < batch.length) return this.#send(rest);
     // The key was created and deleted again meanwhile.

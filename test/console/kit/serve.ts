@@ -16,6 +16,7 @@ function sampleRequest(url: URL): PageRequest {
     target: url.pathname + url.search,
     origin: url.origin,
     formToken: "",
+    newFormId: () => "",
     nowMs,
     services: { history: { timeOf }, store: { revision: 2, compactedRevision: 0 } },
   } as PageRequest;

@@ -18,8 +18,14 @@ const kinds = [
   { value: "", text: "All entries" },
   ...auditKinds.map((value) => ({ value, text: kindLabels[value] })),
 ];
-const resultLabels = { ok: "OK", refused: "Rejected", unknown: "Unknown" };
-const tones = { ok: "ok", refused: "bad", unknown: "warn" } as const;
+const results: Readonly<Record<AuditEntry["result"], Parameters<typeof State>[0]>> = {
+  ok: { tone: "ok", children: "OK" },
+  refused: { tone: "bad", children: "Rejected" },
+  unknown: { tone: "warn", children: "Unknown" },
+  started: { tone: "muted", icon: "arrow-right", children: "Started" },
+  failed: { tone: "bad", children: "Failed" },
+  canceled: { tone: "warn", children: "Canceled" },
+};
 
 const columnsAt = (nowMs: number): readonly Column<AuditEntry>[] => [
   {
@@ -30,7 +36,7 @@ const columnsAt = (nowMs: number): readonly Column<AuditEntry>[] => [
   {
     head: "Result",
     priority: 1,
-    cell: ({ result }) => <State tone={tones[result]}>{resultLabels[result]}</State>,
+    cell: ({ result }) => <State {...results[result]} />,
   },
   {
     head: "User",

@@ -18,21 +18,8 @@ import { ctl as ctlCommand } from "../keys/commands";
 /** A list shows at most this many users or roles, and offers a filter. */
 const rowsMax = 200;
 
-/** A rejected form, with its error messages by field name. */
-export interface Slips {
-  readonly form?: PostedForm | undefined;
-  readonly problems: Readonly<Record<string, string | undefined>>;
-}
-
-export const noSlips: Slips = { problems: {} };
-
-export function hasProblems(problems: Slips["problems"]): boolean {
-  return Object.values(problems).some((problem) => problem !== undefined);
-}
-
-export function again(content: PageContent): Outcome {
-  return { kind: "page", content: { ...content, status: 422 } };
-}
+/** The messages for wrong fields, by their names. */
+export type FieldMessages = Readonly<Record<string, string | undefined>>;
 
 /**
  * The outcome of a successful action. `commands` has the shell command for each change that the action made. If any
@@ -116,21 +103,12 @@ export function Names({
 }
 
 /** The field for the name of a new user or role. */
-export function NewName({
-  form,
-  problems,
-  autofocus = false,
-}: Slips & { readonly autofocus?: boolean }): Html {
-  return (
-    <TextField
-      label="Name"
-      name="name"
-      required
-      autofocus={autofocus}
-      value={form?.text("name")}
-      problem={problems["name"]}
-    />
-  );
+export function NewName(props: {
+  readonly form: PostedForm | undefined;
+  readonly autofocus?: boolean;
+}): Html {
+  const { form, autofocus = false } = props;
+  return <TextField label="Name" name="name" required autofocus={autofocus} value={form?.text("name")} />;
 }
 
 export function typedName(form: PostedForm | undefined): string {
@@ -147,17 +125,17 @@ export function nameProblem(
     : faultOfNewName(name, hasPassword);
 }
 
-export function NewPassword({ problems, label = "Password" }: Slips & { readonly label?: string }): Html {
+export function NewPassword({ label = "Password" }: { readonly label?: string }): Html {
   const input = { type: "password", autocomplete: "new-password" } as const;
   return (
     <>
-      <TextField label={label} name="password" problem={problems["password"]} {...input} />
-      <TextField label="Confirm password" name="repeated" problem={problems["repeated"]} {...input} />
+      <TextField label={label} name="password" {...input} />
+      <TextField label="Confirm password" name="repeated" {...input} />
     </>
   );
 }
 
-export function passwordProblems(form: PostedForm): Slips["problems"] {
+export function passwordProblems(form: PostedForm): FieldMessages {
   const password = form.text("password") ?? "";
   const fault = faultOfNewPassword(password);
   if (fault !== undefined) return { password: fault };

@@ -9,7 +9,7 @@ import { Table } from "../../components/table";
 import type { Html } from "../../html";
 import type { Query } from "../../query";
 import { plainLine } from "../../../values/visible";
-import { Names, roleHref, type Slips } from "./parts";
+import { Names, roleHref, type FieldMessages } from "./parts";
 
 /** The permission types. `value` is the name that `keelson ctl` uses. */
 export const accesses = [
@@ -71,9 +71,13 @@ type Given = Pick<Query, "text" | "bytes">;
 
 export function KeysFields({
   given,
-  problems,
+  problems = {},
   scope,
-}: Slips & { readonly given: Given | undefined; readonly scope: string }): Html {
+}: {
+  readonly given: Given | undefined;
+  readonly problems?: FieldMessages;
+  readonly scope: string;
+}): Html {
   return (
     <>
       <SelectField label="Scope" name="scope" value={given?.text("scope") ?? scope} options={scopes} />
@@ -92,7 +96,10 @@ export function KeysFields({
 }
 
 /** Parses the submitted values of {@link KeysFields} into a key range. `keys` is absent if they are invalid. */
-export function keysOf(given: Given): Slips & { readonly keys?: Keys } {
+export function keysOf(given: Given): {
+  readonly keys?: Keys;
+  readonly problems: Readonly<Record<string, string>>;
+} {
   const [key = emptyBytes, end = emptyBytes] = [given.bytes("key"), given.bytes("end")];
   const scope = given.text("scope");
   if (scope === "all") return { problems: {}, keys: { key: zero, rangeEnd: zero } };

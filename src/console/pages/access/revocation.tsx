@@ -1,7 +1,6 @@
 /** @jsxImportSource #console */
 /** The page that revokes a user's credentials. */
 import type { RemainingAccess } from "../../../service/auth/revocation";
-import { LinkButton } from "../../components/button";
 import { Hidden } from "../../components/form";
 import { State } from "../../components/state";
 import { Confirmed } from "../../components/confirmed";
@@ -77,16 +76,13 @@ export const revocationAction: Action = {
       ctl(request, "user revoke-credentials", name),
     );
     const { notice } = outcome;
-    const isSignedOut = call.caller.hasBadToken === true;
     const body = (
       <div class="stack">
         <StillAccepted of={remainingAccess} />
         <p>{plainText(backupText)}</p>
-        <div>{isSignedOut ? <LinkButton href="/ui/login">Sign in again</LinkButton> : notice.body}</div>
+        <div>{notice.body}</div>
       </div>
     );
-    // A redirect would lead to the sign-in page, which shows no notices.
-    if (isSignedOut) return { kind: "page", content: { title: notice.text, body } };
     return { ...outcome, notice: { ...notice, tone: backedUp ? "ok" : "warn", body } };
   },
 };

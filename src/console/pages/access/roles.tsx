@@ -17,13 +17,14 @@ import { Form, Hidden, SelectField } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";
 import { actionsColumn, Table } from "../../components/table";
 import { Commands } from "../../components/values";
+import type { Form as PostedForm } from "../../form";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
+import { checkFields, FieldProblem } from "../../refusal";
 import { plainText } from "../../words";
 import { base64Url } from "../keys/list-url";
 import {
-  again,
   asCommands,
   ctl,
   deletionContent,
@@ -32,10 +33,8 @@ import {
   nameProblem,
   Names,
   NewName,
-  noSlips,
   RevokeCommands,
   roleHref,
-  type Slips,
   trails,
   typedName,
   userHref,
@@ -80,7 +79,7 @@ function Summary({ name, permissions }: RoleView): Html {
   );
 }
 
-function listContent(request: PageRequest, { form, problems } = noSlips): PageContent {
+function listContent(request: PageRequest, form?: PostedForm): PageContent {
   const users = request.services.rights.users(request.call);
   const { rows, filter } = filtered(request, "/roles", rolesOf(request));
   return {
@@ -110,7 +109,7 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
             lead="A role grants read or write access to keys. Users have the combined permissions of their roles."
           >
             <Form request={request} action="/roles" inPlace id="new-role" class="inline fields">
-              <NewName form={form} problems={problems} />
+              <NewName form={form} />
               <Button kind="primary" icon="plus">
                 Add role
               </Button>
@@ -127,11 +126,7 @@ function listContent(request: PageRequest, { form, problems } = noSlips): PageCo
   };
 }
 
-function roleContent(
-  request: PageRequest,
-  { name, permissions }: RoleView,
-  { form, problems } = noSlips,
-): PageContent {
+function roleContent(request: PageRequest, { name, permissions }: RoleView, form?: PostedForm): PageContent {
   const holders = (
     <Section title="Users with this role">
       <Holders role={name} users={request.services.rights.users(request.call)} />
@@ -186,7 +181,7 @@ function roleContent(
             <Form request={request} action="/role/grant" inPlace id="grant" class="inline fields">
               <Hidden fields={{ name }} />
               <SelectField label="Access" name="access" value={form?.text("access")} options={accesses} />
-              <KeysFields given={form} problems={problems} scope="prefix" />
+              <KeysFields given={form} scope="prefix" />
               <Button kind="primary">Grant permission</Button>
             </Form>
             <FormCommand
@@ -213,7 +208,7 @@ function permissionCommand(
 }
 
 /** The CLI equivalent of the grant form. It uses the placeholders KEY and END until the form has a valid range. */
-function grantCommand(request: PageRequest, role: string, form: Slips["form"]): string | undefined {
+function grantCommand(request: PageRequest, role: string, form: PostedForm | undefined): string | undefined {
   const words = [role, form?.text("access") ?? "read"];
   const keys = form && keysOf(form).keys;
   if (keys !== undefined) return permissionCommand(request, "grant", words, keys);
@@ -256,11 +251,9 @@ export const rolePages: readonly Page[] = [
 ];
 
 export const roleActions: readonly Action[] = [
-  commandAction({ ...forRoot, path: "/roles" }, (request) =>
-    listContent(request, { ...noSlips, form: request.form }),
-  ),
+  commandAction({ ...forRoot, path: "/roles" }, (request) => listContent(request, request.form)),
   commandAction({ ...forRoot, path: "/role/grant" }, (request) =>
-    roleContent(request, roleOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
+    roleContent(request, roleOf(request, request.form.text("name")), request.form),
   ),
   {
     ...forRoot,
@@ -270,8 +263,7 @@ export const roleActions: readonly Action[] = [
     async run(request) {
       const { form, services, call } = request;
       const name = typedName(form);
-      const problem = nameProblem(name, rolesOf(request));
-      if (problem !== undefined) return again(listContent(request, { form, problems: { name: problem } }));
+      checkFields({ name: nameProblem(name, rolesOf(request)) });
       await services.auth.roleAdd(create(AuthRoleAddRequestSchema, { name }), call);
       return done(roleHref(name), `Role ${name} added`, ctl(request, "role add", name));
     },
@@ -283,13 +275,12 @@ export const roleActions: readonly Action[] = [
     changes: "users",
     async run(request) {
       const { form, services, call } = request;
-      const role = roleOf(request, form.text("name"));
-      const { name } = role;
+      const { name } = roleOf(request, form.text("name"));
       const access = accesses.find(({ value }) => value === form.text("access"));
       if (access === undefined)
         throw new Problem("bad-parameter", 'The field "access" must be read, write or readwrite.');
       const { keys, problems } = keysOf(form);
-      if (keys === undefined) return again(roleContent(request, role, { form, problems }));
+      if (keys === undefined) throw new FieldProblem(problems);
       const warning = await grantPermission(services, name, { ...keys, permType: access.type }, call);
       const text = `Role ${name} can now ${access.text} ${keysText(keys)}`;
       const outcome = done(roleHref(name), text, grantCommand(request, name, form));

@@ -11,7 +11,7 @@ import { Commands } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageRequest } from "../../page";
 import { plainText } from "../../words";
-import { asCommands, ctl, noSlips } from "./parts";
+import { asCommands, ctl } from "./parts";
 import { accesses, GrantsTable, keysArguments, KeysFields, keysOf, keysText } from "./permissions";
 import { argumentOf } from "../keys/commands";
 import { accountTitle, trail } from "./users";
@@ -32,7 +32,7 @@ export const tester: Page = {
     }
     const user = query.text("user") ?? names[0]!;
     const access = query.text("access") === "write" ? "write" : "read";
-    const { keys, problems }: ReturnType<typeof keysOf> = query.has("key") ? keysOf(query) : noSlips;
+    const { keys, problems }: ReturnType<typeof keysOf> = query.has("key") ? keysOf(query) : { problems: {} };
     const isKnown = services.rights.user(user, call) !== undefined;
     return {
       title,

@@ -20,28 +20,26 @@ import { commandAction, FormCommand } from "../../components/form-command";
 import { State } from "../../components/state";
 import { actionsColumn, Table } from "../../components/table";
 import { Commands } from "../../components/values";
+import type { Form as PostedForm } from "../../form";
 import type { Html } from "../../html";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { address } from "../../query";
+import { checkFields, fieldProblem } from "../../refusal";
 import { plainText } from "../../words";
 import {
-  again,
   asCommands,
   ctl,
   deletionContent,
   done,
   filtered,
-  hasProblems,
   nameProblem,
   Names,
   NewName,
   NewPassword,
-  noSlips,
   passwordProblems,
   passwordVariable,
   RevokeCommands,
   roleHref,
-  type Slips,
   trails,
   typedName,
   userHref,
@@ -142,7 +140,13 @@ function listContent(request: PageRequest): PageContent {
   };
 }
 
-function RoleChoices({ request, form, problems }: Slips & { readonly request: PageRequest }): Html {
+function RoleChoices({
+  request,
+  form,
+}: {
+  readonly request: PageRequest;
+  readonly form: PostedForm | undefined;
+}): Html {
   const roles = rolesOf(request);
   const chosen = form?.all("role") ?? [];
   return (
@@ -158,12 +162,11 @@ function RoleChoices({ request, form, problems }: Slips & { readonly request: Pa
       {roles.length > roleChoicesMax && (
         <p class="muted">{`Showing the first ${roleChoicesMax} roles. Grant others after you add the user.`}</p>
       )}
-      {problems["role"] !== undefined && <p class="problem">{problems["role"]}</p>}
     </fieldset>
   );
 }
 
-function addContent(request: PageRequest, { form, problems } = noSlips): PageContent {
+function addContent(request: PageRequest, form?: PostedForm): PageContent {
   const name = typedName(form) || "NAME";
   const commands = [
     addCommand(request, name, form?.text("certificate") !== undefined),
@@ -175,15 +178,15 @@ function addContent(request: PageRequest, { form, problems } = noSlips): PageCon
     body: (
       <>
         <Form request={request} action="/users/add" inPlace id="new-user" class="narrow">
-          <NewName form={form} problems={problems} autofocus />
-          <NewPassword problems={problems} />
+          <NewName form={form} autofocus />
+          <NewPassword />
           <Checkbox name="certificate" checked={form?.text("certificate") !== undefined}>
             Certificate only{" "}
             <span class="muted">
               – the common name is the user name; requires <code class="nowrap">--client-cert-auth</code>
             </span>
           </Checkbox>
-          <RoleChoices request={request} form={form} problems={problems} />
+          <RoleChoices request={request} form={form} />
           <Button kind="primary">Add user</Button>
         </Form>
         <FormCommand
@@ -219,7 +222,10 @@ function UserPermissions({
   );
 }
 
-function userContent(request: PageRequest, user: UserView, { form, problems } = noSlips): PageContent {
+const isOwnRootRole = ({ call, needsUser }: PageRequest, name: string, role: string): boolean =>
+  needsUser && role === "root" && name !== "root" && name === call.caller.user;
+
+function userContent(request: PageRequest, user: UserView, form?: PostedForm): PageContent {
   const { name, roles } = user;
   const fixed = name === "root" && request.needsUser ? "Authentication requires the root user" : undefined;
   const mayChangePassword =
@@ -230,6 +236,11 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
   const revoke = (role: string): Html => (
     <Form request={request} action="/user/revoke" class="bare row-form">
       <Hidden fields={{ name, role }} />
+      {isOwnRootRole(request, name, role) && (
+        <Checkbox name="own-access" required>
+          Give up my administrative access
+        </Checkbox>
+      )}
       <Button label={`Revoke ${plainText(role)}`} reason={role === "root" ? fixed : undefined}>
         Revoke
       </Button>
@@ -275,7 +286,6 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
                     <Hidden fields={{ name }} />
                     <SelectField
                       label="Role to grant"
-                      problem={problems["role"]}
                       name="role"
                       value={form?.text("role")}
                       options={[{ value: "", text: "Select…" }, ...options]}
@@ -305,7 +315,7 @@ function userContent(request: PageRequest, user: UserView, { form, problems } = 
               <>
                 <Form request={request} action="/user/password" inPlace>
                   <Hidden fields={{ name }} />
-                  <NewPassword label="New password" problems={problems} />
+                  <NewPassword label="New password" />
                   <Button>Change password</Button>
                 </Form>
                 <div class="decide">
@@ -419,11 +429,9 @@ export const userPages: readonly Page[] = [
 ];
 
 export const userActions: readonly Action[] = [
-  commandAction({ ...forRoot, path: "/users/add" }, (request) =>
-    addContent(request, { ...noSlips, form: request.form }),
-  ),
+  commandAction({ ...forRoot, path: "/users/add" }, (request) => addContent(request, request.form)),
   commandAction({ ...forRoot, path: "/user/grant" }, (request) =>
-    userContent(request, userOf(request, request.form.text("name")), { ...noSlips, form: request.form }),
+    userContent(request, userOf(request, request.form.text("name")), request.form),
   ),
   {
     ...forRoot,
@@ -440,12 +448,11 @@ export const userActions: readonly Action[] = [
       const unused = form.text("password")
         ? { password: "Leave the password empty for a certificate-only user." }
         : {};
-      const problems = {
+      checkFields({
         name: nameProblem(name, services.rights.users(call), hasPassword),
         role: missing === undefined ? undefined : `Role "${plainText(missing)}" not found.`,
         ...(hasPassword ? passwordProblems(form) : unused),
-      };
-      if (hasProblems(problems)) return again(addContent(request, { form, problems }));
+      });
       const commands = [await addUser(request, name, hasPassword ? form.text("password") : undefined)];
       try {
         for (const role of roles) commands.push(await grantRole(request, name, role));
@@ -470,7 +477,7 @@ export const userActions: readonly Action[] = [
     async run(request) {
       const user = userOf(request, request.form.text("name"));
       const role = request.form.text("role") ?? "";
-      if (role === "") return again(userContent(request, user, { problems: { role: "Select a role." } }));
+      if (role === "") throw fieldProblem("role", "Select a role.");
       return done(
         userHref(user.name),
         `Role ${role} granted to ${user.name}`,
@@ -487,6 +494,8 @@ export const userActions: readonly Action[] = [
       const { form, services, call } = request;
       const { name } = userOf(request, form.text("name"));
       const role = form.text("role") ?? "";
+      if (isOwnRootRole(request, name, role) && !form.has("own-access"))
+        throw fieldProblem("own-access", "Select this checkbox to revoke your own root role.");
       await services.auth.userRevokeRole(create(AuthUserRevokeRoleRequestSchema, { name, role }), call);
       const to = services.rights.of(call).root ? userHref(name) : "/ui/account";
       return done(to, `Role ${role} revoked from ${name}`, ctl(request, "user revoke-role", name, role));
@@ -503,8 +512,7 @@ export const userActions: readonly Action[] = [
       const { name } = user;
       if (!user.hasPassword)
         throw new Problem("conflict", "This user authenticates only with a client certificate.");
-      const problems = passwordProblems(form);
-      if (hasProblems(problems)) return again(userContent(request, user, { problems }));
+      checkFields(passwordProblems(form));
       const password = form.text("password")!;
       await services.auth.userChangePassword(
         create(AuthUserChangePasswordRequestSchema, { name, password }),

@@ -1,6 +1,7 @@
 /** @jsxImportSource #console */
 /** The wizard that enables authentication without locking anybody out. Also handles disabling it. */
 import { create } from "@bufbuild/protobuf";
+import { Problem } from "../../../api/http/problem";
 import { afterEffect } from "../../../base/errors";
 import { AuthDisableRequestSchema, AuthEnableRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { Empty, NoticeBox } from "../../components/boxes";
@@ -11,25 +12,14 @@ import { Commands } from "../../components/values";
 import { Confirmed } from "../../components/confirmed";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { checkFields, fieldProblem } from "../../refusal";
 import { lockedOutClients } from "./locked-out";
-import {
-  again,
-  asCommands,
-  ctl,
-  done,
-  hasProblems,
-  NewPassword,
-  noSlips,
-  passwordProblems,
-  passwordVariable,
-  type Slips,
-  userHref,
-} from "./parts";
+import { asCommands, ctl, done, NewPassword, passwordProblems, passwordVariable, userHref } from "./parts";
 import { addCommand, addUser, grantRole, trail, UsersTable } from "./users";
 
 const forRoot = { section: "users", permission: "root" } as const;
 
-async function enableContent(request: PageRequest, { form, problems } = noSlips): Promise<PageContent> {
+async function enableContent(request: PageRequest): Promise<PageContent> {
   const { services, call } = request;
   const title = "Enable authentication";
   if (request.needsUser) return { title, trail, body: <Empty title="Authentication is already enabled." /> };
@@ -63,7 +53,7 @@ async function enableContent(request: PageRequest, { form, problems } = noSlips)
           </div>
         </Step>
         <Step number={2} title="Set up root access">
-          <RootFields request={request} problems={problems} />
+          <RootFields request={request} />
           <p class="muted">
             {request.hasAdminToken ? (
               "If you lose the password, this member's admin token still provides root access."
@@ -81,10 +71,9 @@ async function enableContent(request: PageRequest, { form, problems } = noSlips)
             must re-create them. You will be signed in as root, and can disable authentication later.
           </p>
           <div class="field">
-            <Checkbox name="ready" required checked={form?.text("ready") !== undefined}>
+            <Checkbox name="ready" required>
               Every client that requires access has a user with a role
             </Checkbox>
-            {problems["ready"] !== undefined && <p class="problem">{problems["ready"]}</p>}
           </div>
           <div class="actions">
             <Button kind="primary" reason={isUnproven ? "root has no password" : undefined}>
@@ -98,9 +87,9 @@ async function enableContent(request: PageRequest, { form, problems } = noSlips)
   };
 }
 
-function RootFields({ request, problems }: Slips & { readonly request: PageRequest }): Html {
+function RootFields({ request }: { readonly request: PageRequest }): Html {
   const root = request.services.rights.user("root", request.call);
-  if (root === undefined) return <NewPassword label="Password for the new root user" problems={problems} />;
+  if (root === undefined) return <NewPassword label="Password for the new root user" />;
   if (root.hasPassword) {
     const help = <a href={userHref("root")}>Change the root password</a>;
     return (
@@ -110,7 +99,6 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
         type="password"
         autocomplete="current-password"
         help={help}
-        problem={problems["password"]}
       />
     );
   }
@@ -128,16 +116,15 @@ function RootFields({ request, problems }: Slips & { readonly request: PageReque
 
 async function enable(request: PostRequest): Promise<Outcome> {
   const { form, services, call } = request;
-  if (request.needsUser) return again(await enableContent(request));
+  if (request.needsUser) throw new Problem("conflict", "Authentication is already enabled.");
   const root = services.rights.user("root", call);
   const password = form.text("password") ?? "";
   const isWrong = root !== undefined && !(await services.rights.hasPassword("root", password, call));
-  const problems = {
+  checkFields({
     ...(root === undefined && passwordProblems(form)),
     ...(isWrong && { password: "Incorrect root password." }),
     ...(form.text("ready") === undefined && { ready: "Select this checkbox to continue." }),
-  };
-  if (hasProblems(problems)) return again(await enableContent(request, { form, problems }));
+  });
   const commands: (string | undefined)[] = [];
   try {
     if (root === undefined) commands.push(await addUser(request, "root", password));
@@ -154,7 +141,7 @@ async function enable(request: PostRequest): Promise<Outcome> {
   return { ...done("/ui/users", text, ...commands), signIn: "root" };
 }
 
-function disableContent(request: PageRequest, problem?: string): PageContent {
+function disableContent(request: PageRequest): PageContent {
   const title = "Disable authentication";
   if (!request.needsUser)
     return { title, trail, body: <Empty title="Authentication is already disabled." /> };
@@ -177,7 +164,7 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
           retained.
         </p>
         <p>{`All users will be signed out. The console will ${request.hasAdminToken ? "require the admin token" : "accept only local connections"}.`}</p>
-        <TextField label="Type “off” to confirm" name="confirm" mono width={12} required problem={problem} />
+        <TextField label="Type “off” to confirm" name="confirm" mono width={12} required />
       </Confirmed>
     ),
   };
@@ -185,7 +172,7 @@ function disableContent(request: PageRequest, problem?: string): PageContent {
 
 async function disable(request: PostRequest): Promise<Outcome> {
   if (request.form.text("confirm")?.trim() !== "off")
-    return again(disableContent(request, "Type “off” to confirm. No changes were made."));
+    throw fieldProblem("confirm", "Type “off” to confirm. No changes were made.");
   await request.services.auth.authDisable(create(AuthDisableRequestSchema), request.call);
   return done("/ui/users", "Authentication disabled", ctl(request, "auth disable"));
 }
@@ -196,14 +183,14 @@ export const wizardPages: readonly Page[] = [
     path: "/users/enable",
     memory: "small",
     changes: "root",
-    render: (request) => enableContent(request),
+    render: enableContent,
   },
   {
     ...forRoot,
     path: "/users/disable",
     memory: "small",
     changes: "root",
-    render: (request) => disableContent(request),
+    render: disableContent,
   },
 ];
 

@@ -2,11 +2,12 @@
 /** Lists all backups at any destination, also one that is not in the schedule. */
 import type { Listing } from "../../../backup/destinations";
 import { Section } from "../../components/boxes";
-import { Button } from "../../components/button";
+import { Button, LinkButton } from "../../components/button";
 import { Form, QueryForm, SelectField } from "../../components/form";
 import { Commands, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";
 import type { Page, PageRequest } from "../../page";
+import { address } from "../../query";
 import { IdentityField } from "../identity-field";
 import { keelson } from "../keys/commands";
 import {
@@ -29,21 +30,19 @@ export const listPage: Page = {
   async render(request) {
     const { query, services } = request;
     const from = query.text("from")?.trim() || (await services.backups.status()).schedule?.to[0];
-    const read = from === undefined ? undefined : await readListing(request, from);
+    const read = from === undefined || query.has("edit") ? undefined : await readListing(request, from);
     const listing = listingOf(read);
     return {
       title: "Browse backups",
       status: errorOf(read) === undefined ? 200 : 422,
-      body: (
-        <>
+      body:
+        from !== undefined && listing !== undefined ? (
+          <Contents request={request} from={from} listing={listing} />
+        ) : (
           <QueryForm action="/backups/list">
             <DestinationField value={from} listing={read} />
           </QueryForm>
-          {from !== undefined && listing !== undefined && (
-            <Contents request={request} from={from} listing={listing} />
-          )}
-        </>
-      ),
+        ),
     };
   },
 };
@@ -61,14 +60,19 @@ function Contents({
   const offline = `keelson --data-dir restored --restore-from ${shellQuoted(from)}${isEncrypted(listing) ? " --restore-identity-file key.txt" : ""}`;
   return (
     <>
-      <Section title="Backups">
+      <Section
+        title={`Backups in ${from}`}
+        actions={
+          <LinkButton href={address("/ui/backups/list", { from, edit: true })}>Change destination</LinkButton>
+        }
+      >
         <RestoreForm request={request} id="restore-backup" from={from} />
         <BackupTable from={from} listing={listing} form="restore-backup" shownMax={rowsMax} />
       </Section>
       {series.length > 0 && (
         <Section
           title="Test restore"
-          lead="Restores the latest state into a temporary directory. The store is not changed."
+          lead={`Restores the latest state from ${from} into a temporary directory. The store is not changed.`}
         >
           <Form request={request} action="/backups/verify">
             <input type="hidden" name="from" value={from} />

@@ -13,6 +13,7 @@ import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
 import { address } from "../../query";
 import { FullTime } from "../snapshots";
+import { BackupProblem } from "./problem";
 
 export const rowsMax = 500;
 /** How long a page waits for the listing of a scheduled destination. */
@@ -104,7 +105,7 @@ export function BackupTable({
     <>
       {problems.map((problem) => (
         <NoticeBox tone="warn" title="A backup cannot be listed">
-          <p>{problem}</p>
+          <BackupProblem text={problem} />
         </NoticeBox>
       ))}
       <Table

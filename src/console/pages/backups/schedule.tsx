@@ -1,30 +1,20 @@
 /** @jsxImportSource #console */
 /** The forms that set and stop the backup schedule. */
-import {
-  BadSchedule,
-  keepDefault,
-  logIntervalDefault,
-  splitDestinations,
-} from "../../../config/backups/schedule";
-import { containsIdentity } from "../../../base/crypto/age/keys";
+import { BadSchedule, keepDefault, logIntervalDefault } from "../../../config/backups/schedule";
 import { isRefusal } from "../../../base/errors";
 import type { BackupSchedule } from "../../../destination/options";
-import { Problem } from "../../../api/http/problem";
+import { NoticeBox } from "../../components/boxes";
 import { Button, CancelButton, LinkButton } from "../../components/button";
-import { Checkbox, Field, Form, TextArea, TextInput } from "../../components/form";
+import { Checkbox, DraftBase, Form } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";
 import { type Command, Commands } from "../../components/values";
 import { succeeded } from "../../outcome";
-import type { Action, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { fieldProblem } from "../../refusal";
 import { curl, curlJson, keelson } from "../keys/commands";
 import { flagText } from "../restore/commands";
-import { backupsArea } from "./status";
-
-type Values = BackupSchedule & {
-  readonly recipients: readonly string[];
-  /** The checkbox that accepts unencrypted backups of encrypted data. */
-  readonly isUnencrypted?: boolean;
-};
+import { fieldOf, postedValues, ScheduleFields, type Values } from "./schedule-fields";
+import { backupsArea, ScheduleFacts } from "./status";
 
 const suggested: BackupSchedule = {
   when: "1h",
@@ -51,57 +41,14 @@ export const schedulePage: Page = {
   },
 };
 
-function formOf(request: PageRequest, values: Values, version: number, bad?: BadSchedule): PageContent {
-  const field = (name: BadSchedule["field"], label: string, help: string) => {
-    const invalid = bad?.field === name;
-    return (
-      <Field label={label} for={name} help={help} problem={invalid ? bad.problem : undefined}>
-        {name === "to" || name === "recipients" ? (
-          <TextArea id={name} name={name} rows={3} value={values[name].join("\n")} invalid={invalid} />
-        ) : (
-          <TextInput id={name} name={name} value={values[name]} width={40} invalid={invalid} mono />
-        )}
-      </Field>
-    );
-  };
+function formOf(request: PageRequest, values: Values, version: number): PageContent {
   return {
     title: "Backup schedule",
-    status: bad === undefined ? 200 : 422,
     body: (
       <>
         <Form request={request} action="/backups/schedule" inPlace id="schedule">
-          <input type="hidden" name="version" value={version} />
-          {field(
-            "when",
-            "Schedule",
-            "An interval such as “6h”, a keyword such as “daily”, or a cron expression in UTC such as “30 2 * * *”.",
-          )}
-          {field(
-            "to",
-            "Destinations",
-            "One per line: a directory that all members share, or s3://bucket/prefix. S3 endpoints and credentials come from each member's flags.",
-          )}
-          {field(
-            "keep",
-            "Retention",
-            "How many backups to retain for each rule: last, hourly, daily, weekly and monthly. Backups that " +
-              "match no rule are deleted after the next backup.",
-          )}
-          {field(
-            "logInterval",
-            "Log archive interval",
-            "How often the log is archived, for point-in-time restores. With “off”, a recovery loses all writes since the last backup.",
-          )}
-          {field(
-            "maxAge",
-            "Maximum age",
-            "The alarm is raised when the last successful backup is older than this. “auto” means two scheduled runs.",
-          )}
-          {field(
-            "recipients",
-            "Encrypt to",
-            "age public keys (age1…), one per line. A restore requires one of the matching private keys. Leave empty to disable encryption.",
-          )}
+          <DraftBase name="version" value={version} />
+          <ScheduleFields values={values} />
           {request.services.backups.needsEncryptionChoice && (
             <Checkbox name="unencrypted" checked={values.isUnencrypted === true}>
               Without a key, store unencrypted backups although the data directory is encrypted
@@ -119,23 +66,8 @@ function formOf(request: PageRequest, values: Values, version: number, bad?: Bad
 }
 
 function posted({ form }: PostRequest): { values: Values; version: number } {
-  const text = (name: string) => form.text(name) ?? "";
-  const lines = (name: string) =>
-    text(name)
-      .split(/[\r\n]+/)
-      .filter((line) => line.trim() !== "");
-  const values = {
-    when: text("when"),
-    to: lines("to").flatMap(splitDestinations),
-    keep: text("keep"),
-    logInterval: text("logInterval"),
-    maxAge: text("maxAge"),
-    // A private key that was pasted by mistake must not be shown again. Its prefix alone gets the same error.
-    recipients: lines("recipients").map((line) => (containsIdentity(line) ? "AGE-SECRET-KEY-1…" : line)),
-    isUnencrypted: form.text("unencrypted") !== undefined,
-  };
-  const version = Number(/^\d{1,15}$/.exec(text("version"))?.[0] ?? 0);
-  return { values, version };
+  const version = Number(/^\d{1,15}$/.exec(form.text("version") ?? "")?.[0] ?? 0);
+  return { values: postedValues(form), version };
 }
 
 /** An empty field asks for unencrypted backups only if it was cleared, or together with the checkbox. */
@@ -165,6 +97,28 @@ function saveCommands(
   ];
 }
 
+/** Keeps the input, below the schedule that somebody else has saved meanwhile. */
+function outdated(request: PageRequest, values: Values): Outcome {
+  const { schedule, recipients, version } = request.services.backups.local();
+  const { title, body: form } = formOf(request, values, version);
+  const body = (
+    <div class="stack">
+      <div id="problem" tabindex="-1" autofocus>
+        <NoticeBox tone="warn" title="The schedule was changed after this form was opened" role="alert">
+          <p>
+            {schedule === undefined
+              ? "Nothing was saved. Backups are now stopped, and saving again starts them."
+              : `Nothing was saved. Saving again replaces this schedule, which backs up to ${schedule.to.join(", ")}:`}
+          </p>
+          {schedule && <ScheduleFacts of={schedule} recipients={recipients} />}
+        </NoticeBox>
+      </div>
+      {form}
+    </div>
+  );
+  return { kind: "page", content: { title, body, status: 409 } };
+}
+
 export const saveSchedule: Action = {
   ...backupsArea,
   path: "/backups/schedule",
@@ -172,6 +126,9 @@ export const saveSchedule: Action = {
   async run(request) {
     const { services, call } = request;
     const { values, version } = posted(request);
+    // Check for a conflict first: a validation error would show the current schedule's options, and could drop the user's.
+    await services.backups.schedule();
+    if (services.backups.local().version !== version) return outdated(request, values);
     const before = services.backups.recipients;
     try {
       if (!setsRecipients(values, before) && services.backups.needsEncryptionChoice)
@@ -192,12 +149,9 @@ export const saveSchedule: Action = {
         warnings[0],
       );
     } catch (error) {
-      if (error instanceof BadSchedule)
-        return { kind: "page", content: formOf(request, values, version, error) };
+      if (error instanceof BadSchedule) throw fieldProblem(fieldOf(error, request.form), error.problem);
       if (!isRefusal(error, "recordChanged")) throw error;
-      throw new Problem("conflict", "The schedule was changed after this form was opened.", {
-        fix: "Reload the form.",
-      });
+      return outdated(request, values);
     }
   },
 };

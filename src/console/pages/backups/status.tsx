@@ -19,6 +19,7 @@ import { bytesOf, plural, spanOf, written } from "../../../base/text/format";
 import { JobFacts } from "../job";
 import { curl, keelson } from "../keys/commands";
 import { BackupTable, listingWaitMs, RestoreForm } from "./listing";
+import { BackupProblem } from "./problem";
 
 export const backupsArea = { section: "backups", permission: "root" } as const;
 
@@ -113,7 +114,7 @@ function Backups({
   if (status.problem?.includes(of.error) === true) return <></>;
   return (
     <NoticeBox tone="warn" title="This member cannot list the backups">
-      <p>{of.error}</p>
+      <BackupProblem text={of.error} />
     </NoticeBox>
   );
 }
@@ -147,7 +148,7 @@ function NoSchedule({ request }: { readonly request: PageRequest }): Html {
   );
 }
 
-function ScheduleFacts({
+export function ScheduleFacts({
   of,
   recipients,
 }: {
@@ -192,13 +193,13 @@ function DestinationFacts({
       )}
       {problem !== undefined && (
         <NoticeBox tone={overdue ? "bad" : "warn"} title={problemTitleOf(of)}>
-          <p>{problem}</p>
+          <BackupProblem text={problem} />
           <p>{of.paused ? "" : "The leader will retry. "}Reads and writes are not affected.</p>
         </NoticeBox>
       )}
       {notice !== undefined && (
         <NoticeBox tone="warn" title="A new series has started">
-          <p>{notice}</p>
+          <BackupProblem text={notice} />
         </NoticeBox>
       )}
       <Facts class="key-facts">

@@ -18,6 +18,7 @@ import { IdentityField, postedIdentities } from "../identity-field";
 import { curl, keelson } from "../keys/commands";
 import { flagText, identityFlag } from "../restore/commands";
 import { FullTime } from "../snapshots";
+import { BackupProblem, backupTimeMs } from "./problem";
 import { backupsArea } from "./status";
 
 function verifyCommand(request: PageRequest, from: string, series: string | undefined, hasIdentity: boolean) {
@@ -124,7 +125,7 @@ function Outcome({ of }: { readonly of: JobView }): Html {
   if (state !== "done") {
     return (
       <NoticeBox tone="warn" title="The test restore did not finish" role="alert">
-        <p>{state === "canceled" ? "The job was canceled." : error}</p>
+        <BackupProblem text={state === "canceled" ? "The job was canceled." : error!} />
       </NoticeBox>
     );
   }
@@ -136,7 +137,7 @@ function Outcome({ of }: { readonly of: JobView }): Html {
         title="The checksums of the encrypted files match"
         role="status"
       >
-        {problem !== undefined && <p>{problem}</p>}
+        {problem !== undefined && <BackupProblem text={problem} />}
         <p>{`The files contain data up to revision ${revision}. They were not decrypted or restored, because no identity (private key) was provided.`}</p>
       </NoticeBox>
     );
@@ -150,7 +151,7 @@ function Outcome({ of }: { readonly of: JobView }): Html {
         title={sound || revision === undefined ? title : `${title}, but a backup is damaged`}
         role="status"
       >
-        {problem !== undefined && <p>{problem}</p>}
+        {problem !== undefined && <BackupProblem text={problem} />}
         {compared !== undefined && <p>{`${compared[0]!.toUpperCase()}${compared.slice(1)}.`}</p>}
       </NoticeBox>
       {revision !== undefined && (
@@ -162,7 +163,7 @@ function Outcome({ of }: { readonly of: JobView }): Html {
           <Fact label="Keys">{countOf(keys)}</Fact>
           <Fact label="HashKV">{String(hashkv)}</Fact>
           <Fact label="Base backup">
-            <code>{backup}</code>
+            <FullTime atMs={backupTimeMs(backup!)} />
           </Fact>
         </Facts>
       )}

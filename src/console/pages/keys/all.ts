@@ -1,7 +1,9 @@
 /** The lists of all pages and actions about keys. */
 import type { Action, Page } from "../../page";
 import { deleteKeyPage, deleteKeys, deleteKeysPage } from "./delete";
-import { editKey, newKey, previewValue, reviseValue, saveValue } from "./edit";
+import { editKey, newKey, reviseValue } from "./edit";
+import { previewValue } from "./review";
+import { saveValue } from "./save";
 import { exportKeys } from "./export";
 import { importKeysPage, previewImport } from "./import";
 import { cancelJob, jobPage } from "../job";

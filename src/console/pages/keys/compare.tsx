@@ -231,6 +231,7 @@ async function listOf(request: PageRequest, sides: Sides, { items, next }: Diffe
 
 export const previewUndo: Action = {
   path: "/keys/undo",
+  readOnly: true,
   memory: "bulk",
   changes: "keys",
   ...forReaders,
@@ -259,6 +260,7 @@ export const previewUndo: Action = {
       guards,
       command: commandWith(""),
       script: commandWith(" --yes")?.text,
+      title: "Undo",
       verb: "Undo changes to",
       done: `${prefix.length === 0 ? "" : `under ${plainLine(prefix, 80)} `}reverted to revision ${before.revision},`,
       to: prefixHref(prefix),

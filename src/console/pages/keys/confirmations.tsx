@@ -7,12 +7,15 @@ import { fromBinaryString } from "../../../base/bytes";
 import { TextField } from "../../components/form";
 import type { Form } from "../../form";
 import type { Html } from "../../html";
-import type { PageRequest, PostRequest } from "../../page";
+import type { PageRequest } from "../../page";
+import { checkFields } from "../../refusal";
 import { plainLine } from "../../../values/visible";
 import type { Range } from "../../../bulk/store";
 import { maySome } from "./rights";
 
-const wordOf = (prefix: string): string => plainLine(fromBinaryString(prefix)).trim() || "all keys";
+/** What the user types for a prefix. Spaces at its ends need not be typed. */
+const wordOf = (prefix: string): string =>
+  plainLine(fromBinaryString(prefix.replace(/^ +|(?<! ) +$/g, ""))) || "all keys";
 
 /**
  * Returns the protected prefixes that would be affected if `ranges` were deleted, as binary strings. Those in which the
@@ -24,62 +27,48 @@ export function protectedIn({ services, call }: PageRequest, ranges: readonly Ra
   return [...all].filter((prefix) => maySome(may, "write", fromBinaryString(prefix)));
 }
 
-export function isConfirmed(form: Form, prefixes: readonly string[]): boolean {
-  return prefixes.every((prefix, at) => form.text(`protected-${at}`)?.trim() === wordOf(prefix));
-}
-
-export function ProtectedFields({
-  request,
-  prefixes,
-}: {
-  readonly request: PageRequest | PostRequest;
-  readonly prefixes: readonly string[];
-}): Html {
-  const fields = prefixes.map((prefix, at) => {
-    const name = `protected-${at}`;
-    const typed = "form" in request ? request.form.text(name) : undefined;
-    const isWrong = typed !== undefined && typed.trim() !== wordOf(prefix);
-    return (
-      <TextField
-        label={`${wordOf(prefix)} is protected`}
-        name={name}
-        help={`Type ${wordOf(prefix)} to confirm the deletion.`}
-        problem={isWrong ? "The prefix does not match. Nothing was deleted." : undefined}
-        value={typed}
-        mono
-        required
-      />
-    );
-  });
-  return <>{fields}</>;
-}
-
 /** To delete more keys than this, the user must type the key count as confirmation. */
 const typedAbove = 10;
 
-export function isCountTyped(form: Form, count: number): boolean {
-  return count <= typedAbove || form.text("typed")?.replace(/[\s,]/g, "") === String(count);
+interface Deletion {
+  /** The protected prefixes from which keys would be deleted. */
+  readonly guards: readonly string[];
+  readonly count?: number;
 }
 
-export function CountField({
-  request,
-  count,
-}: {
-  readonly request: PageRequest | PostRequest;
-  readonly count: number;
-}): Html {
-  if (count <= typedAbove) return <></>;
-  const typed = "form" in request ? request.form.text("typed") : undefined;
-  const isWrong = "form" in request && typed !== undefined && !isCountTyped(request.form, count);
+export function ConfirmationFields({ guards, count = 0 }: Deletion): Html {
   return (
-    <TextField
-      label={`Type ${count} to confirm`}
-      name="typed"
-      help="The number of keys that will be deleted."
-      problem={isWrong ? `The number does not match ${count}. Nothing was deleted.` : undefined}
-      value={typed}
-      width={12}
-      required
-    />
+    <>
+      {guards.map(wordOf).map((word, at) => (
+        <TextField
+          label={`${word} is protected`}
+          name={`protected-${at}`}
+          help={`Type ${word} to confirm the deletion.`}
+          mono
+          required
+        />
+      ))}
+      {count > typedAbove && (
+        <TextField
+          label={`Type ${count} to confirm`}
+          name="typed"
+          help="The number of keys that will be deleted."
+          width={12}
+          required
+        />
+      )}
+    </>
   );
+}
+
+/** Throws unless the {@link ConfirmationFields} were filled in correctly. */
+export function requireConfirmed(form: Form, { guards, count = 0 }: Deletion): void {
+  const messages: Record<string, string> = {};
+  for (const [at, prefix] of guards.entries()) {
+    if (form.text(`protected-${at}`)?.trim() !== wordOf(prefix))
+      messages[`protected-${at}`] = "The prefix does not match. Nothing was deleted.";
+  }
+  if (count > typedAbove && form.text("typed")?.replace(/[\s,]/g, "") !== String(count))
+    messages["typed"] = `The number does not match ${count}. Nothing was deleted.`;
+  checkFields(messages);
 }

@@ -12,6 +12,7 @@ import { Checkbox, Form, TextField } from "../../components/form";
 import { Bytes, type Command, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { Query } from "../../query";
+import { fieldProblem } from "../../refusal";
 import { plural } from "../../../base/text/format";
 import { joinSentences } from "../../../base/text/sentences";
 import { fieldText, plainLine } from "../../../values/visible";
@@ -42,19 +43,14 @@ export const copyPages = verbs.map((verb): Page => ({
 
 export const copyActions = verbs.map((verb): Action => ({
   path: `${pathOf(verb)}/preview`,
+  readOnly: true,
   memory: "bulk",
   ...forReaders,
   run: (request) => preview(request, verb),
 }));
 
-async function formContent(
-  request: PageRequest | PostRequest,
-  verb: Verb,
-  selection: Selection,
-  problem?: string,
-): Promise<PageContent> {
+async function formContent(request: PageRequest, verb: Verb, selection: Selection): Promise<PageContent> {
   const { prefix, search } = selection;
-  const form = "form" in request ? request.form : undefined;
   const fresh = await request.services.browser.confirm();
   const count = search === undefined ? await countSelected(request, selection, 0) : undefined;
   const label = isOneKey(selection)
@@ -65,7 +61,6 @@ async function formContent(
   return {
     title: `${verb} ${count === undefined ? "matching keys" : plural(count, "key")}`,
     trail: [{ text: "Keys", href: prefixHref(prefix) }],
-    status: problem === undefined ? 200 : 422,
     body: (
       <>
         {!fresh && <StaleNotice request={request} />}
@@ -80,7 +75,6 @@ async function formContent(
             <TextField
               label={label}
               name="to"
-              problem={problem}
               help={
                 verb === "Copy"
                   ? "Only values are copied, not leases or history."
@@ -88,14 +82,12 @@ async function formContent(
               }
               mono
               width={48}
-              value={form?.text("to") ?? `${verb === "Copy" ? "copy-of-" : ""}${fieldText(prefix) ?? ""}`}
+              value={`${verb === "Copy" ? "copy-of-" : ""}${fieldText(prefix) ?? ""}`}
               required
               autofocus
               autocomplete="on"
             />
-            <Checkbox name="overwrite" checked={form?.text("overwrite") !== undefined}>
-              Overwrite existing keys
-            </Checkbox>
+            <Checkbox name="overwrite">Overwrite existing keys</Checkbox>
             <Button kind="primary">Preview changes</Button>
             <p class="muted note">Nothing is written until you confirm.</p>
           </Form>
@@ -132,10 +124,6 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
   const selection = selectionOf(new Query(form.text("selection") ?? ""));
   const { prefix } = selection;
   const to = form.bytes("to") ?? emptyBytes;
-  const refused = async (problem: string): Promise<Outcome> => ({
-    kind: "page",
-    content: await formContent(request, verb, selection, problem),
-  });
   const fresh = await services.browser.confirm();
   const options = { to, renames: verb === "Rename", overwrite: form.text("overwrite") !== undefined };
   let plan;
@@ -143,14 +131,15 @@ async function preview(request: PostRequest, verb: Verb): Promise<Outcome> {
     plan = await planCopy(request, selection, options);
   } catch (error) {
     if (isRefusal(error, "permissionDenied"))
-      return refused("You do not have permission to access these keys.");
+      throw fieldProblem("to", "You do not have permission to access these keys.");
     throw error;
   }
-  if (plan instanceof Problem) return refused(joinSentences(plan.message, plan.details.fix));
+  if (plan instanceof Problem) throw fieldProblem("to", joinSentences(plan.message, plan.details.fix));
   const guards = await guardsOf(request, prefix, plan.writes);
   const content = planContent(request, plan, {
     guards,
     command: copyCommand(request, selection, options, guards),
+    title: verb,
     verb,
     done: `${verb === "Copy" ? "copied" : "renamed"} from ${plainLine(prefix, 80) || "the empty prefix"} to ${plainLine(to, 80)}`,
     ...(verb === "Copy" ? {} : { to: isOneKey(selection) ? keyHref(to) : prefixHref(to) }),

@@ -14,6 +14,8 @@ import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
+import { filterOf } from "../../../service/browse/key-search";
+import { RollbackWarning } from "../rollbacks";
 import { RegistryWarning, StaleNotice } from "./banners";
 import {
   bytesParameter,
@@ -41,7 +43,7 @@ import { confirming } from "../../../service/safeguards/protection";
 import { pacer } from "../../../api/pacer";
 import { Query } from "../../query";
 import type { Write } from "../../../service/kv/batches";
-import { CountField, isCountTyped, isConfirmed, ProtectedFields, protectedIn } from "./confirmations";
+import { ConfirmationFields, protectedIn, requireConfirmed } from "./confirmations";
 import { changesKey, changesSelection, forReaders } from "./rights";
 import { hitsOf, rangesOf, type Selection, type Targets } from "../../../bulk/selection";
 import { selectionOf, selectionQuery, selectionText, targetsOf } from "./selection";
@@ -103,6 +105,7 @@ async function deleteHits(
   return carryOut(request, {
     writes,
     script,
+    title: "Deletion",
     done: `deleted (${selectionText(hits)})`,
     to: prefixHref(hits.prefix),
   });
@@ -145,12 +148,25 @@ async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
   };
 }
 
+/** Returns a test of whether the plan deletes a key that exists, given as a binary string. */
+function deletes(
+  { services, call }: PageRequest,
+  { targets, hits, revision }: Plan,
+): (key: string) => boolean {
+  const keys = new Set(targets.keys.map(toBinaryString));
+  const prefixes = (hits === undefined ? targets.prefixes : [hits.prefix]).map(toBinaryString);
+  const matches = filterOf(hits?.search) ?? (() => true);
+  const valueOf = (key: string) => services.browser.scans.value(key, revision, call) ?? emptyBytes;
+  return (key) =>
+    keys.has(key) || (prefixes.some((prefix) => key.startsWith(prefix)) && matches(key, () => valueOf(key)));
+}
+
 function backHref({ keys, prefixes }: Targets): string {
   return prefixes.length === 0 && keys.length === 1 ? keyHref(keys[0]!) : "/ui/keys";
 }
 
-/** The preview of a deletion. `problem` says why an attempt failed. */
-function planContent(request: PageRequest, plan: Plan, problem?: "moved" | "mistyped"): PageContent {
+/** The preview of a deletion. `hasMoved` says that keys have changed since an earlier one. */
+function planContent(request: PageRequest, plan: Plan, hasMoved = false): PageContent {
   const { targets, count, revision, first, fresh } = plan;
   const all = targets.prefixes.some((prefix) => prefix.length === 0);
   const what =
@@ -163,16 +179,17 @@ function planContent(request: PageRequest, plan: Plan, problem?: "moved" | "mist
   return {
     title: `Delete ${what}?`,
     trail: [{ text: "Keys", href: "/ui/keys" }],
-    ...(problem === undefined ? {} : { status: problem === "moved" ? 409 : 422 }),
+    status: hasMoved ? 409 : 200,
     body: (
       <>
         {!fresh && <StaleNotice request={request} />}
-        {problem === "moved" && (
+        {hasMoved && (
           <NoticeBox tone="warn" title="Nothing was deleted: keys changed after the preview" role="alert">
             <p>Review the updated list and confirm again.</p>
           </NoticeBox>
         )}
         <RegistryWarning keys={[...first.map(({ key }) => key), ...targets.prefixes]} />
+        <RollbackWarning request={request} affects={deletes(request, plan)} />
         {count === 0 ? (
           <Empty title="No keys to delete">
             <LinkButton href={backHref(targets)}>Back</LinkButton>
@@ -243,8 +260,7 @@ function Confirm({ request, plan }: { readonly request: PageRequest; readonly pl
       ))}
       <Hidden fields={{ revision, count }} />
       {plan.hits !== undefined && <input type="hidden" name="hits" value={selectionQuery(plan.hits)} />}
-      <ProtectedFields request={request} prefixes={plan.guards} />
-      <CountField request={request} count={count} />
+      <ConfirmationFields guards={plan.guards} count={count} />
       <div class="actions">
         <Button
           kind="danger"
@@ -357,12 +373,10 @@ export const deleteKeys: Action = {
     const plan = await (hits === undefined
       ? planOf(request, targets)
       : planOfHits(request, hits, Number(revision)));
-    if (!isCountTyped(form, count) || !isConfirmed(form, plan.guards)) {
-      return { kind: "page", content: planContent(request, plan, "mistyped") };
-    }
+    requireConfirmed(form, { guards: plan.guards, count });
     const moved = async (): Promise<Outcome> => ({
       kind: "page",
-      content: planContent(request, await planOf(request, targets), "moved"),
+      content: planContent(request, await planOf(request, targets), true),
     });
 
     if (plan.count > deletedKeysMax)

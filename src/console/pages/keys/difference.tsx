@@ -25,13 +25,13 @@ function Fields({ of: { first, count } }: { readonly of: Changes }): Html {
           {path !== "" && <Bytes of={Buffer.from(path)} />}
           {before !== undefined && (
             <del>
-              <Bytes of={Buffer.from(before)} bytesMax={200} />
+              <Bytes of={Buffer.from(before)} bytesMax={200} excerpt />
             </del>
           )}
           {before !== undefined && after !== undefined && <span class="muted">→</span>}
           {after !== undefined && (
             <ins>
-              <Bytes of={Buffer.from(after)} bytesMax={200} />
+              <Bytes of={Buffer.from(after)} bytesMax={200} excerpt />
             </ins>
           )}
         </li>
@@ -70,7 +70,7 @@ export function ShortValue({
     <span class="short-value muted">{short.note}</span>
   ) : (
     <span class="short-value">
-      <Bytes of={Buffer.from(short.text)} bytesMax={4 * shortCharactersMax + 3} />
+      <Bytes of={Buffer.from(short.text)} bytesMax={4 * shortCharactersMax + 3} excerpt />
     </span>
   );
 }

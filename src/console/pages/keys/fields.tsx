@@ -86,7 +86,7 @@ export function WhenField({
   const problem = read instanceof Problem ? joinSentences(read.message, read.details.fix) : undefined;
   const moments = request.services.moments.list(request.call).map((moment) => moment.name);
   return (
-    <Field label={label} for={name} problem={problem}>
+    <Field label={`${label} (${request.zone})`} for={name} problem={problem}>
       <TextInput
         id={name}
         name={name}

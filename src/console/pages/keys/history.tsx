@@ -18,7 +18,7 @@ import { bytesOf, countOf } from "../../../base/text/format";
 
 import { HiddenSecret, StaleNotice } from "./banners";
 import { ctl, curl, tokenOption } from "./commands";
-import { planOfVersion } from "./edit";
+import { planOfVersion } from "./save";
 import { titleOf, trailOf } from "./key";
 import { base64Url, keyHref, keyOf } from "./list-url";
 import { planWarnings } from "../../../bulk/write-plan";
@@ -26,6 +26,7 @@ import { getKey, kubernetesPart } from "../../../bulk/store";
 import { WriterName } from "../../components/writer";
 import { briefDifferences, ChangeTag, difference, ShortValue } from "./difference";
 import { boundsOf, stampHref, ShownRevision } from "./following";
+import { OverQuota } from "./write";
 import { LeaseLink } from "./links";
 import { changesKey, forReaders, readsKey } from "./rights";
 
@@ -349,7 +350,9 @@ export const restoreKey: Page = {
           ) : (
             await difference(now.kv?.value, then.kv.value, "Changes to restore")
           )}
-          {same ? (
+          {plan.overQuota !== undefined ? (
+            <OverQuota of={plan.overQuota} />
+          ) : same ? (
             <NoticeBox tone="ok" title="Nothing to restore: the key already has this value" />
           ) : (
             <Form request={request} action="/key/save" class="decide">

@@ -24,11 +24,11 @@ export function Marked({
   const parts: Html[] = [];
   let at = 0;
   for (const { start, end } of matchesOf(of.subarray(0, markedBytesMax), words)) {
-    if (start > at) parts.push(<Bytes of={of.subarray(at, start)} />);
+    if (start > at) parts.push(<Bytes of={of.subarray(at, start)} excerpt />);
     if (end > at)
       parts.push(
         <mark>
-          <Bytes of={of.subarray(Math.max(at, start), end)} />
+          <Bytes of={of.subarray(Math.max(at, start), end)} excerpt />
         </mark>,
       );
     at = Math.max(at, end);
@@ -36,7 +36,7 @@ export function Marked({
   return (
     <>
       {parts}
-      {at < of.length && <Bytes of={of.subarray(at)} />}
+      {at < of.length && <Bytes of={of.subarray(at)} excerpt={at > 0} />}
     </>
   );
 }
@@ -61,7 +61,7 @@ export function excerptOf(value: Uint8Array, words: WordAutomaton): Html | undef
   while (start < match.start && (value[start]! & 0xc0) === 0x80) start++;
   while (end > match.end && ((value[end] ?? 0) & 0xc0) === 0x80) end--;
   return (
-    <span class="excerpt">
+    <span class="short-value excerpt">
       {start > 0 && "…"}
       <Marked of={value.subarray(start, end)} words={words} />
       {end < value.length && "…"}

@@ -23,6 +23,7 @@ import { Button } from "../../components/button";
 import { Checkbox, Field, Form, SelectField, TextField } from "../../components/form";
 import { type Command, CommandsSection, Fact } from "../../components/values";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { fieldProblem } from "../../refusal";
 import { StaleNotice } from "./banners";
 import { argumentOf, curl, keelson } from "./commands";
 import { forReaders, writesSome } from "./rights";
@@ -55,68 +56,48 @@ export const importKeysPage: Page = {
   ...forReaders,
   allows: writesSome,
   async render(request): Promise<PageContent> {
-    return importContent(request, await request.services.browser.confirm(), defaults);
+    const fresh = await request.services.browser.confirm();
+    return {
+      title: "Import keys",
+      trail,
+      body: (
+        <>
+          {!fresh && <StaleNotice request={request} />}
+          <Form request={request} action="/keys/import/preview" upload class="narrow">
+            <Field
+              label="File"
+              for="file"
+              help={`${supportedFormats} Nested keys are joined with “/”. Maximum: 32 MiB and ${countOf(importKeysMax)} keys.`}
+            >
+              <input id="file" name="file" type="file" required aria-describedby="file-help" />
+            </Field>
+            <TextField
+              label="Key prefix"
+              name="prefix"
+              help="Optional. Prepended to every key, for example config/prod/"
+              mono
+              autocomplete="on"
+            />
+            <SelectField label="Format" name="format" options={formatOptions} />
+            <SelectField label="Encoding" name="encoding" options={encodingOptions} />
+            <Checkbox name="overwrite">Overwrite existing keys</Checkbox>
+            <Checkbox name="index-lists">
+              Import list items as indexed keys, such as <code>hosts/0</code>
+            </Checkbox>
+            <Button kind="primary">Preview import</Button>
+            <p class="muted note">Nothing is written until you confirm the preview.</p>
+          </Form>
+          <CommandsSection
+            of={[
+              importCommand(request, { ...defaults, name: "keys.ndjson" }),
+              curl(request.origin, "/import?dryRun=true", "--data-binary @keys.ndjson"),
+            ]}
+          />
+        </>
+      ),
+    };
   },
 };
-
-function importContent(
-  request: PageRequest,
-  fresh: boolean,
-  options: ImportOptions,
-  problem?: string,
-): PageContent {
-  return {
-    title: "Import keys",
-    trail,
-    ...(problem === undefined ? {} : { status: 422 }),
-    body: (
-      <>
-        {!fresh && <StaleNotice request={request} />}
-        <Form request={request} action="/keys/import/preview" upload class="narrow">
-          <Field
-            label="File"
-            for="file"
-            problem={problem}
-            // The error message for an invalid file already lists the formats.
-            help={`${problem === undefined ? `${supportedFormats} ` : ""}Nested keys are joined with “/”. Maximum: 32 MiB and ${countOf(importKeysMax)} keys.`}
-          >
-            <input
-              id="file"
-              name="file"
-              type="file"
-              required
-              aria-describedby={problem === undefined ? "file-help" : "file-problem"}
-            />
-          </Field>
-          <TextField
-            label="Key prefix"
-            name="prefix"
-            help="Optional. Prepended to every key, for example config/prod/"
-            mono
-            value={Buffer.from(options.prefix).toString()}
-            autocomplete="on"
-          />
-          <SelectField label="Format" name="format" value={options.format} options={formatOptions} />
-          <SelectField label="Encoding" name="encoding" value={options.encoding} options={encodingOptions} />
-          <Checkbox name="overwrite" checked={options.overwrite}>
-            Overwrite existing keys
-          </Checkbox>
-          <Checkbox name="index-lists" checked={options.indexLists === true}>
-            Import list items as indexed keys, such as <code>hosts/0</code>
-          </Checkbox>
-          <Button kind="primary">Preview import</Button>
-          <p class="muted note">Nothing is written until you confirm the preview.</p>
-        </Form>
-        <CommandsSection
-          of={[
-            importCommand(request, { ...options, name: "keys.ndjson" }),
-            curl(request.origin, "/import?dryRun=true", "--data-binary @keys.ndjson"),
-          ]}
-        />
-      </>
-    ),
-  };
-}
 
 function importCommand(request: PageRequest, options: ImportOptions, command = "import"): Command {
   const { prefix, format = "auto", encoding, overwrite, indexLists, name } = options;
@@ -133,6 +114,7 @@ function importCommand(request: PageRequest, options: ImportOptions, command = "
 
 export const previewImport: Action = {
   path: "/keys/import/preview",
+  readOnly: true,
   memory: importMemoryBytes,
   section: "keys",
   permission: "write",
@@ -150,21 +132,19 @@ export const previewImport: Action = {
       overwrite: form.text("overwrite") !== undefined,
       indexLists: form.text("index-lists") !== undefined,
     };
-    const rejected = (problem: string): Outcome => ({
-      kind: "page",
-      content: importContent(request, fresh, options, problem),
-    });
-    if (file === undefined || file.bytes.length === 0) return rejected("Select a file that is not empty.");
+    if (file === undefined || file.bytes.length === 0)
+      throw fieldProblem("file", "Select a file that is not empty.");
     let read: ImportPlan;
     try {
       read = await planImport(request, file.bytes, options);
     } catch (error) {
       if (!(error instanceof Problem)) throw error;
-      return rejected(joinSentences(error.message, error.details.fix, "Nothing was imported."));
+      throw fieldProblem("file", joinSentences(error.message, error.details.fix, "Nothing was imported."));
     }
     const content = planContent(request, read.plan, {
+      title: "Import",
       verb: "Import",
-      done: "imported",
+      done: `imported from ${plainLine(Buffer.from(file.name), 80)}${options.prefix.length === 0 ? "" : ` to ${plainLine(options.prefix, 80)}`}`,
       fresh,
       warnings: read.warnings,
       showsValues: true,

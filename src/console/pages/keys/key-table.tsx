@@ -219,7 +219,11 @@ function columnsOf(
   const columns: (Column<Line> | false)[] = [
     isNow && choose,
     { head: "Key", names: true, sort: "key", cell: (line) => nameCell(line, listUrl, words) },
-    hasKeys && { head: "Value", bare: true, cell: (line) => line.kind === "key" && line.value },
+    hasKeys && {
+      head: "Value",
+      bare: true,
+      cell: (line) => line.kind === "key" && (line.excerpt ?? line.value),
+    },
     hasLevels && {
       head: "Keys",
       numeric: true,
@@ -288,12 +292,9 @@ function nameCell(line: Line, listUrl: KeyListUrl, words: WordAutomaton | undefi
       <span class={flat ? "name flat" : depth}>
         {!flat && <span class="twist" />}
         <Icon name="file" />
-        <span>
-          <a href={keyHref(whole, "", at(listUrl))}>
-            <Marked of={part.length === 0 ? whole : part} words={words} />
-          </a>
-          {line.excerpt}
-        </span>
+        <a href={keyHref(whole, "", at(listUrl))}>
+          <Marked of={part.length === 0 ? whole : part} words={words} />
+        </a>
       </span>
     );
   }

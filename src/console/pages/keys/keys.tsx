@@ -427,14 +427,25 @@ function Rows(shown: Shown): Html {
 }
 
 function Pages({ listUrl, list: { next } }: Shown): Html {
+  const { from, earlier } = listUrl;
   return (
     <nav class="pages" aria-label="Pagination">
-      {listUrl.from !== undefined && (
+      {from !== undefined && (
         <LinkButton href={keysHref(listUrl)} kind="quiet">
           First page
         </LinkButton>
       )}
-      {next !== undefined && <NextPageButton href={keysHref(listUrl, { from: next, open: [] })} />}
+      {earlier.length > 0 && (
+        <LinkButton
+          href={keysHref(listUrl, { from: earlier.at(-1), earlier: earlier.slice(0, -1), open: [] })}
+          icon="arrow-left"
+        >
+          Previous
+        </LinkButton>
+      )}
+      {next !== undefined && (
+        <NextPageButton href={keysHref(listUrl, { from: next, earlier: [...earlier, from], open: [] })} />
+      )}
     </nav>
   );
 }

@@ -2,7 +2,6 @@
 /** The pages that show, grant and revoke leases. */
 import { create } from "@bufbuild/protobuf";
 import { emptyBytes, fromBinaryString } from "../../../base/bytes";
-import { parseSeconds } from "../../../base/text/duration";
 import { hex16 } from "../../../base/ids";
 import { LeaseGrantRequestSchema, LeaseRevokeRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
 import { keyBounds } from "../../../service/browse/key-scanner";
@@ -10,19 +9,22 @@ import { leaseSorts, type ListedLease } from "../../../service/browse/lease-brow
 import { Problem } from "../../../api/http/problem";
 import { Empty, NoticeBox, Section } from "../../components/boxes";
 import { Button, CancelButton, LinkButton, NextPageButton } from "../../components/button";
-import { Form, QueryForm, SelectField, TextField } from "../../components/form";
+import { Form, Hidden, QueryForm, SelectField, TextField } from "../../components/form";
 import { Live } from "../../components/live";
 import { Table } from "../../components/table";
-import { CommandsSection, Fact, Facts, Meter } from "../../components/values";
+import { CommandsSection, Fact, Facts, Meter, Mono } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
+import { grantStep } from "../../lease-steps";
 import { succeeded } from "../../outcome";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { countOf, plural, secondsText } from "../../../base/text/format";
 import { fieldText } from "../../../values/visible";
 import { address } from "../../query";
+import { RollbackWarning } from "../rollbacks";
 import { StaleNotice } from "./banners";
 import { ctl, curl, option, restCtl } from "./commands";
+import { ttlOf } from "./lease-input";
 import { leasePage } from "./lease-page";
 import { KeyLink, leaseHref, LeaseLink } from "./links";
 import { parameter, queryBytes, searchOf } from "./list-url";
@@ -242,6 +244,9 @@ const one = leasePage("/leases/:id", "leases", async (request, { leases, staleNo
           ) : (
             <>
               <Facts class="key-facts">
+                <Fact label="ID">
+                  <Mono text={hex16(id)} copy />
+                </Fact>
                 <Fact label="Expires in" help="unless renewed">
                   <Countdown remainingMs={times.get(id)} ttlSeconds={lease.grantedTtlSeconds} />
                 </Fact>
@@ -256,6 +261,19 @@ const one = leasePage("/leases/:id", "leases", async (request, { leases, staleNo
             </>
           )}
         </Live>
+        {leases.may(id, "write", call) && request.maySubmit("/ui/key/preview") && (
+          <QueryForm action="/key/edit" class="inline fields decide">
+            <TextField
+              label="Attach a key"
+              name="k"
+              help="An existing or new key. A preview is shown before it is attached."
+              mono
+              required
+            />
+            <input type="hidden" name="lease" value={hex16(id)} />
+            <Button icon="plus">Attach key</Button>
+          </QueryForm>
+        )}
         <CommandsSection
           of={[ctl(request, `lease timetolive --keys ${hex16(id)}`), curl(origin, `/leases/${hex16(id)}`)]}
         />
@@ -266,7 +284,9 @@ const one = leasePage("/leases/:id", "leases", async (request, { leases, staleNo
 
 const revokeCommand = (request: PageRequest, id: bigint) => ctl(request, `lease revoke ${hex16(id)}`)!;
 
-async function revokeContent(request: PageRequest, hasGrown = false): Promise<PageContent> {
+const fingerprintOf = (keys: readonly string[]): string => Bun.hash(JSON.stringify(keys)).toString(36);
+
+async function revokeContent(request: PageRequest, hasChanged = false): Promise<PageContent> {
   const {
     services: { browser },
     call,
@@ -277,24 +297,28 @@ async function revokeContent(request: PageRequest, hasGrown = false): Promise<Pa
   return {
     title: `Revoke lease ${hex16(id)}?`,
     trail,
-    status: lease === undefined ? 404 : hasGrown ? 409 : 200,
+    status: lease === undefined ? 404 : hasChanged ? 409 : 200,
     body:
       lease === undefined ? (
         ended
       ) : (
         <>
           {!fresh && <StaleNotice request={request} />}
-          {hasGrown && (
+          {hasChanged && (
             <NoticeBox
               tone="warn"
               role="alert"
-              title="The lease was not revoked: keys were attached after the preview"
+              title="The lease was not revoked: its keys changed after the preview"
             />
           )}
           <p class="lead">{`This deletes ${plural(lease.keyCount, "key")}. Any lock or leadership held through this lease passes to the next waiter, even if the current holder is still running.`}</p>
+          <RollbackWarning
+            request={request}
+            affects={(key) => browser.scans.row(key, request.services.store.revision, call).lease === id}
+          />
           <Keys lease={lease} />
           <Form request={request} action={`/leases/${hex16(id)}/revoke`} class="decide">
-            <input type="hidden" name="count" value={lease.keyCount} />
+            <Hidden fields={{ count: lease.keyCount, listed: fingerprintOf(lease.keys) }} />
             <div class="actions">
               <Button kind="danger" reason={fresh ? undefined : "This member cannot reach a leader."}>
                 Revoke lease
@@ -319,28 +343,29 @@ const revoke: Action = {
     const { services, call, form } = request;
     const ID = idOf(request);
     await services.browser.confirm();
-    const lease = services.browser.leases.get(ID, 0, call);
-    if (lease === undefined || lease.keyCount > Number(form.text("count")))
-      return { kind: "page", content: await revokeContent(request, true) };
+    const lease = services.browser.leases.get(ID, rowsMax, call);
+    const isAsShown =
+      lease !== undefined &&
+      lease.keyCount <= Number(form.text("count")) &&
+      fingerprintOf(lease.keys) === form.text("listed");
+    if (!isAsShown) return { kind: "page", content: await revokeContent(request, true) };
     await services.lease.leaseRevoke(create(LeaseRevokeRequestSchema, { ID }), call);
     return succeeded("/ui/leases", `Lease ${hex16(ID)} revoked`, revokeCommand(request, ID));
   },
 };
 
-function grantContent(request: PageRequest, ttl = "600", problem?: string): PageContent {
+function grantContent(request: PageRequest): PageContent {
   return {
     title: "Grant a lease",
     trail,
-    status: problem === undefined ? 200 : 422,
     body: (
       <>
         <Form request={request} action="/leases/new" inPlace class="narrow">
           <TextField
             label="TTL"
             name="ttl"
-            problem={problem}
-            help="For example 600, 10m or 7d. The console does not renew the lease. To attach a key, use a put in a transaction."
-            value={ttl}
+            help="For example, 600, 10m or 7d. The console does not renew the lease."
+            value="600"
             width={12}
             required
             autofocus
@@ -360,26 +385,14 @@ const grant: Action = {
   section: "leases",
   permission: "user",
   async run(request): Promise<Outcome> {
-    const ttl = request.form.text("ttl")?.trim() ?? "";
-    const seconds = parseSeconds(ttl) ?? 0;
-    if (seconds < 1 || seconds > 999_999_999)
-      return {
-        kind: "page",
-        content: grantContent(
-          request,
-          ttl,
-          "Enter a number of seconds from 1 to 999999999, or a duration such as 10m.",
-        ),
-      };
+    const seconds = ttlOf(request.form.text("ttl")?.trim() ?? "");
     const { ID, TTL } = await request.services.lease.leaseGrant(
       create(LeaseGrantRequestSchema, { TTL: BigInt(seconds) }),
       request.call,
     );
-    return succeeded(
-      leaseHref(ID),
-      `Lease ${hex16(ID)} granted with a TTL of ${secondsText(Number(TTL))}`,
-      ctl(request, `lease grant ${seconds}`)!,
-    );
+    return succeeded(leaseHref(ID), `Lease ${hex16(ID)} granted with a TTL of ${secondsText(Number(TTL))}`, {
+      text: grantStep(ctl(request, `lease grant ${seconds}`)!, ID),
+    });
   },
 };
 

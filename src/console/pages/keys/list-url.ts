@@ -15,6 +15,9 @@ export const openMax = 16;
 type Parameters = Readonly<Record<string, string | number | bigint | Uint8Array | boolean | undefined>>;
 
 const sorts = ["size", "version", "revision", "keys", "bytes"] as const;
+/** The limits for the earlier pages that a URL remembers. Each link that expands a prefix repeats them. */
+const earlierMax = 20;
+const earlierCharactersMax = 1_000;
 const delimiterBytesMax = 64;
 /** A breadcrumb repeats the prefix in its link, so the size of all of them grows with the square of their number. */
 const levelsMax = 32;
@@ -39,6 +42,8 @@ export interface KeyListUrl {
   readonly ascending: boolean;
   /** Where this page of the list begins. */
   readonly from: Position | undefined;
+  /** Where the pages before this one begin, nearest last, because keys can only be listed forwards. */
+  readonly earlier: readonly (Position | undefined)[];
   /** The prefixes that are expanded in the tree, so that their children are shown. */
   readonly open: readonly Uint8Array[];
   /** The revision to show. Undefined for the newest. */
@@ -150,6 +155,7 @@ export function listUrlOf(query: Query, revision: number | undefined): KeyListUr
     sort: sorts.find((name) => name === query.text("sort")),
     ascending: query.has("ascending"),
     from: from && { key: toBinaryString(from), rank: Number(query.text("rank")) || 0 },
+    earlier: query.all("earlier").slice(-earlierMax).map(positionOf),
     open: query
       .allBytes("open")
       .map((coded) => base64UrlDecode(Buffer.from(coded).toString("latin1")))
@@ -164,8 +170,12 @@ export function listUrlOf(query: Query, revision: number | undefined): KeyListUr
  * `change` sets `from` or `open`.
  */
 export function keysHref(listUrl: KeyListUrl, change: Partial<KeyListUrl> = {}): string {
-  const base = "from" in change || "open" in change ? listUrl : { ...listUrl, from: undefined, open: [] };
-  const { prefix, delimiter, search, sort, ascending, from, open, revision } = { ...base, ...change };
+  const base =
+    "from" in change || "open" in change ? listUrl : { ...listUrl, from: undefined, earlier: [], open: [] };
+  const { prefix, delimiter, search, sort, ascending, from, earlier, open, revision } = {
+    ...base,
+    ...change,
+  };
   const href = address("/ui/keys", {
     ...parameter("prefix", prefix),
     ...(delimiter.length === 0
@@ -180,7 +190,26 @@ export function keysHref(listUrl: KeyListUrl, change: Partial<KeyListUrl> = {}):
     rank: from?.rank || undefined,
     ...(revision === undefined ? {} : { rev: revision }),
   });
-  return open.reduce((text, one) => `${text}${text.includes("?") ? "&" : "?"}open=${linkedKey(one)}`, href);
+  const lists = [
+    ...positionTexts(earlier).map((text) => ({ earlier: text })),
+    ...open.map((one) => ({ open: linkedKey(one) })),
+  ];
+  return lists.reduce<string>(withParameters, href);
+}
+
+/** The nearest positions that fit into a URL. The first page has an empty text. */
+function positionTexts(positions: KeyListUrl["earlier"]): string[] {
+  const texts = positions
+    .slice(-earlierMax)
+    .map((one) => (one === undefined ? "" : `${base64Url(fromBinaryString(one.key))}~${one.rank}`));
+  while (texts.join("").length > earlierCharactersMax) texts.shift();
+  return texts;
+}
+
+function positionOf(text: string): Position | undefined {
+  const [coded = "", rank] = text.split("~");
+  const key = base64UrlDecode(coded);
+  return key?.length ? { key: toBinaryString(key), rank: Number(rank) || 0 } : undefined;
 }
 
 /** The URL of a key's page, or of one of its subpages. */

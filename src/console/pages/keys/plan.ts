@@ -1,9 +1,9 @@
 /** Keeps the planned writes of an import, copy, rename or undo until the user confirms them. */
-import { randomBytes } from "node:crypto";
 import { Problem } from "../../../api/http/problem";
 import { storedPlanBytesMax } from "../../../base/limits";
 import { bytesOf, written } from "../../../base/text/format";
 import { remember } from "../../../service/auth/remember";
+import { KeptItems } from "../../kept-items";
 import type { ConsoleServices } from "../../page";
 import type { PlannedWrites } from "../../../bulk/planned-objects";
 import type { WritePlan } from "../../../bulk/write-plan";
@@ -11,13 +11,14 @@ import type { Command } from "../../components/values";
 import type { Html } from "../../html";
 
 const storedPlansMax = 256;
-const keptMs = 15 * 60_000;
 /** How many IDs of evicted plans are remembered, so that their users can be told what happened. */
 const evictedIdsMax = 4_096;
 const useCommand = "Select fewer keys, or use the keelson command or the REST API, which store no previews.";
 
 /** The writes to perform, and how to report their result. */
 export interface Work extends PlannedWrites {
+  /** The title of the job, such as "Import". */
+  readonly title: string;
   /** The text for the success message, such as "renamed from a/ to b/". */
   readonly done: string;
   /**
@@ -45,15 +46,11 @@ export interface About extends Omit<Work, keyof PlannedWrites> {
 
 type StoredPlan = WritePlan & About;
 
-function heldBytesOf({ writes, first, objects }: WritePlan): number {
-  const listedBytes = first.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
+function heldBytesOf({ writes, first, firstMerged, objects }: WritePlan): number {
+  const listedBytes = [...first, ...firstMerged]
+    .flatMap(({ key, value, source }) => [key, value, source])
+    .reduce((sum, bytes) => sum + (bytes?.length ?? 0), 0);
   return writes.bytes + (objects?.unwritten.bytes ?? 0) + listedBytes;
-}
-
-interface Kept {
-  readonly plan: StoredPlan;
-  readonly untilMs: number;
-  readonly user: string;
 }
 
 /**
@@ -61,13 +58,20 @@ interface Kept {
  * them, and a restart loses them.
  */
 export class Plans {
-  readonly #kept = new Map<string, Kept>();
+  readonly #kept: KeptItems<StoredPlan>;
   readonly #evicted = new Map<string, true>();
 
   constructor(
-    private readonly ownPrefix: string,
+    ownPrefix: string,
     private readonly bytesMax = storedPlanBytesMax,
-  ) {}
+  ) {
+    const onEvicted = (id: string) => remember(this.#evicted, evictedIdsMax, id, true);
+    this.#kept = new KeptItems(
+      ownPrefix,
+      { itemsMax: storedPlansMax, bytesMax, keptMs: 15 * 60_000 },
+      onEvicted,
+    );
+  }
 
   /** Returns the plan's ID. Throws a Problem if the plan does not fit, so that no preview is shown that cannot be applied. */
   keep(plan: StoredPlan, nowMs: number, user: string): string {
@@ -79,12 +83,8 @@ export class Plans {
         { fix: useCommand },
       );
     }
-    const id = `${this.ownPrefix}-${randomBytes(18).toString("base64url")}`;
-    this.#kept.set(id, { plan, untilMs: nowMs + keptMs, user });
-    for (const [other, { untilMs }] of this.#kept) if (untilMs < nowMs) this.#kept.delete(other);
-    this.#evictAbove(storedPlansMax, () => 1);
-    this.#evictAbove(this.bytesMax, heldBytesOf);
-    if (this.#kept.has(id)) return id;
+    const id = this.#kept.keep(plan, heldBytesOf(plan), user, nowMs);
+    if (id !== undefined) return id;
     throw new Problem(
       "unprocessable",
       "The previews of other users occupy the memory that this preview needs.",
@@ -92,24 +92,11 @@ export class Plans {
     );
   }
 
-  /** Drops the oldest plans of the user with the most, so that one user cannot push out the plans of others. */
-  #evictAbove(totalMax: number, sizeOfPlan: (plan: StoredPlan) => number): void {
-    const sum = (plans: readonly [string, Kept][]) =>
-      plans.reduce((total, [, { plan }]) => total + sizeOfPlan(plan), 0);
-    while (sum([...this.#kept]) > totalMax) {
-      const byUser = [...Map.groupBy(this.#kept, ([, { user }]) => user).values()];
-      const [largest] = byUser.sort((a, b) => sum(b) - sum(a));
-      const [id] = largest![0]!;
-      this.#kept.delete(id);
-      remember(this.#evicted, evictedIdsMax, id, true);
-    }
-  }
-
   /**
    * Removes and returns a plan, so that it is only carried out once. Throws a Problem
-   * when it does not exist any more.
+   * when it does not exist any more. If `check` throws, the plan stays.
    */
-  take(id: string | undefined, nowMs: number): StoredPlan {
+  take(id: string | undefined, nowMs: number, check?: (plan: StoredPlan) => void): StoredPlan {
     if (id !== undefined && this.#evicted.has(id)) {
       throw new Problem(
         "not-found",
@@ -117,16 +104,17 @@ export class Plans {
         { fix: "Create a new preview." },
       );
     }
-    const kept = id === undefined ? undefined : this.#kept.get(id);
-    if (id === undefined || kept === undefined || kept.untilMs < nowMs) {
+    const kept = this.#kept.find(id, nowMs);
+    if (id === undefined || kept === undefined) {
       throw new Problem("not-found", "This preview has expired or was already applied.", {
         fix:
           "Create a new preview. A preview can be applied only once. It expires after 15 minutes, when " +
           "the member that created it restarts, or when newer previews need its memory.",
       });
     }
+    check?.(kept.item);
     this.#kept.delete(id);
-    return kept.plan;
+    return kept.item;
   }
 }
 

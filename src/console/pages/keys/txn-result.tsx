@@ -12,7 +12,9 @@ import type { PageRequest } from "../../page";
 import { plural } from "../../../base/text/format";
 import { briefDifferences } from "./difference";
 import { kubernetesPart } from "../../../bulk/store";
-import { compareOf, getOf, rangeOf, type Row, rowsIn, type TargetName, targets } from "./txn-draft";
+import { compareOf, getOf, leaseOf, rangeOf, type Row, rowsIn, type TargetName, targets } from "./txn-draft";
+import { OverQuota } from "./write";
+import { RollbackWarning } from "../rollbacks";
 
 type Step = readonly [row: Row, result: Child];
 
@@ -64,7 +66,8 @@ function overlaps(a: Row, b: Row): boolean {
 }
 
 /** Evaluates each condition and reads each key in one read-only transaction. */
-export async function dryRun({ services, call, may }: PageRequest, rows: readonly Row[]): Promise<Html> {
+export async function dryRun(request: PageRequest, rows: readonly Row[]): Promise<Html> {
+  const { services, call, may } = request;
   const conditions = rowsIn(rows, "if");
   const readable = rows.filter((row) => may.read(rangeOf(row).key, rangeOf(row).rangeEnd));
   const checks = conditions.map((row) => ({
@@ -124,14 +127,31 @@ export async function dryRun({ services, call, may }: PageRequest, rows: readonl
             ? "Depends on earlier operations in this branch. Currently matches"
             : row.kind.startsWith("get")
               ? "Returns"
-              : "Deletes",
+              : row.kind === "delete prefix"
+                ? "Deletes all keys that match when it runs. Currently matches"
+                : "Deletes",
           range,
         ),
       ]);
     }
   }
+  const writes = branch.filter(({ kind }) => !kind.startsWith("get"));
+  const puts = writes
+    .filter(({ kind }) => kind === "put")
+    .map((row) => ({
+      key: Buffer.from(row.key),
+      value: Buffer.from(row.value),
+      lease: leaseOf(row),
+      base: undefined,
+    }));
+  // Deletions may make room for the puts, which the forecast could not know.
+  const overQuota = puts.length === writes.length ? await services.quotas.forecast(puts, call) : undefined;
+  const isWritten = (key: string): boolean =>
+    writes.some((row) => overlaps(row, { ...row, kind: "get", key: Buffer.from(key, "latin1").toString() }));
   return (
     <>
+      {overQuota !== undefined && <OverQuota of={overQuota} />}
+      <RollbackWarning request={request} affects={isWritten} />
       <p role="status">{`At revision ${header!.revision}, the “${succeeds ? "Then" : "Else"}” branch would run. Nothing was written. The conditions are evaluated again when you run the transaction.`}</p>
       <Steps caption="Dry run results" steps={steps} />
     </>

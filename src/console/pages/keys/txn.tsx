@@ -1,16 +1,19 @@
 /** @jsxImportSource #console */
 /** The transaction builder page. The user first sees a dry run, and then confirms that same transaction. */
-import { isRefusal } from "../../../base/errors";
+import { toBinary } from "@bufbuild/protobuf";
+import { TxnRequestSchema } from "../../../proto/gen/etcd/rpc_pb";
+import { isRefusal, refuse } from "../../../base/errors";
+import { Problem } from "../../../api/http/problem";
 import { confirming } from "../../../service/safeguards/protection";
-import { NoticeBox } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Field, Form, SelectField, TextArea, TextInput } from "../../components/form";
 import { CommandsSection } from "../../components/values";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest, PostRequest } from "../../page";
+import { checkFields } from "../../refusal";
 import { plainLine } from "../../../values/visible";
 import { StaleNotice } from "./banners";
-import { isConfirmed, ProtectedFields, protectedIn } from "./confirmations";
+import { ConfirmationFields, protectedIn, requireConfirmed } from "./confirmations";
 import { kubernetesPart } from "../../../bulk/store";
 import {
   blankRow,
@@ -58,25 +61,18 @@ function problemOf({ may, services, call }: PageRequest, row: Row): Slip {
 function RowFields({
   row,
   at,
-  slip,
   focus,
 }: {
   readonly row: Row;
   readonly at: number;
-  readonly slip: Slip;
   readonly focus: boolean;
 }): Html {
   const control = (name: FieldName) => ({
     id: `${row.part}-${at}-${name}`,
     name: `${row.part}-${at}-${name}`,
     value: row[name],
-    invalid: slip?.[0] === name,
   });
-  const field = (name: FieldName, label: string) => ({
-    label,
-    for: control(name).id,
-    problem: slip?.[0] === name ? slip[1] : undefined,
-  });
+  const field = (name: FieldName, label: string) => ({ label, for: control(name).id });
   const plain = (values: Iterable<string>) => [...values].map((value) => ({ value, text: value }));
   const isCondition = row.part === "if";
   const kinds = isCondition
@@ -117,16 +113,11 @@ function RowFields({
 function contentOf(
   request: PageRequest,
   rows: readonly Row[],
-  {
-    above,
-    status = 200,
-    added,
-  }: { readonly above?: Html; readonly status?: number; readonly added?: Row } = {},
+  { above, added }: { readonly above?: Html; readonly added?: Row } = {},
 ): PageContent {
   return {
     title: "Transaction",
     trail: [{ text: "Keys", href: "/ui/keys" }],
-    status,
     body: (
       <>
         {above}
@@ -139,12 +130,7 @@ function contentOf(
                 <strong>{words[part][0]}</strong> {words[part][1]}
               </legend>
               {rowsIn(rows, part).map((row, at) => (
-                <RowFields
-                  row={row}
-                  at={at}
-                  focus={row === added}
-                  slip={status === 422 && !isBlank(row) ? problemOf(request, row) : undefined}
-                />
+                <RowFields row={row} at={at} focus={row === added} />
               ))}
               <Button
                 kind="quiet"
@@ -178,30 +164,33 @@ export const txnPage: Page = {
 const guardsOf = (request: PageRequest, rows: readonly Row[]): string[] =>
   protectedIn(request, rows.filter(({ kind }) => kind === "delete prefix").map(rangeOf));
 
-/** Returns the form with error messages if the transaction is invalid, otherwise undefined. */
-async function refusalOf(request: PostRequest, rows: readonly Row[]): Promise<PageContent | undefined> {
-  const { services, call, form } = request;
-  const refused = (title: string): PageContent =>
-    contentOf(request, rowsOf(form), {
-      status: 422,
-      above: <NoticeBox tone="warn" role="alert" title={title} />,
-    });
-  if (!(await services.browser.confirm()))
-    return contentOf(request, rows, {
-      status: 503,
-      above: <StaleNotice request={{ ...request, target: "/ui/txn" }} />,
-    });
-  if (rows.length === 0) return refused("Enter at least one condition or operation");
-  if (rows.some((row) => problemOf(request, row) !== undefined))
-    return refused("The transaction was not run: correct the highlighted fields");
+/** Throws if the transaction cannot run. `typed` includes the blank rows, so that its positions are those of the form. */
+function requireValid(request: PostRequest, typed: readonly Row[], rows: readonly Row[]): void {
+  const { services, call } = request;
+  if (rows.length === 0) throw new Problem("unprocessable", "Enter at least one condition or operation.");
+  const messages: Record<string, string> = {};
+  for (const [at, row] of parts.flatMap((part) => [...rowsIn(typed, part).entries()])) {
+    const slip = isBlank(row) ? undefined : problemOf(request, row);
+    if (slip !== undefined) messages[`${row.part}-${at}-${slip[0]}`] = slip[1];
+  }
+  checkFields(messages);
+  if (!services.browser.fitsOneStep(0, toBinary(TxnRequestSchema, requestOf(rows)).length))
+    throw refuse("requestTooLarge");
   try {
     services.browser.authorizeTxn(requestOf(rows), services.kv.txnOpsMax, call);
-    return undefined;
   } catch (error) {
-    if (isRefusal(error, "duplicateKey"))
-      return refused("A branch cannot put a key twice, or both put and delete it");
-    throw error;
+    if (!isRefusal(error, "duplicateKey")) throw error;
+    throw new Problem("unprocessable", "A branch cannot put a key twice, or both put and delete it.");
   }
+}
+
+/** Returns the form with a notice if this member cannot reach a leader. */
+async function staleContent(request: PostRequest, rows: readonly Row[]): Promise<PageContent | undefined> {
+  if (await request.services.browser.confirm()) return undefined;
+  return {
+    ...contentOf(request, rows, { above: <StaleNotice request={{ ...request, target: "/ui/txn" }} /> }),
+    status: 503,
+  };
 }
 
 async function dryRunContent(request: PostRequest, rows: readonly Row[]): Promise<PageContent> {
@@ -219,7 +208,7 @@ async function dryRunContent(request: PostRequest, rows: readonly Row[]): Promis
               )),
             ),
           )}
-          <ProtectedFields request={request} prefixes={guards} />
+          <ConfirmationFields guards={guards} />
           <div class="actions">
             <Button kind={rows.some(({ kind }) => kind.startsWith("delete")) ? "danger" : "primary"}>
               Run the transaction
@@ -247,17 +236,20 @@ async function edited(request: PostRequest): Promise<PageContent> {
     );
   }
   const rows = typed.filter((row) => !isBlank(row));
-  return (await refusalOf(request, rows)) ?? dryRunContent(request, rows);
+  const stale = await staleContent(request, rows);
+  if (stale !== undefined) return stale;
+  requireValid(request, typed, rows);
+  return dryRunContent(request, rows);
 }
 
 async function run(request: PostRequest): Promise<Outcome> {
   const { form, services, call } = request;
   const rows = rowsOf(form);
-  const refusal = await refusalOf(request, rows);
-  if (refusal !== undefined) return { kind: "page", content: refusal };
+  const stale = await staleContent(request, rows);
+  if (stale !== undefined) return { kind: "page", content: stale };
+  requireValid(request, rows, rows);
   const guards = guardsOf(request, rows);
-  if (!isConfirmed(form, guards))
-    return { kind: "page", content: { ...(await dryRunContent(request, rows)), status: 422 } };
+  requireConfirmed(form, { guards });
   const answer = await services.kv.txnResponse(requestOf(rows), confirming(call, guards));
   const isSecret = rows.some(({ key }) => kubernetesPart(Buffer.from(key)) === "secret");
   const keys = plainLine(Buffer.from([...new Set(rows.map(({ key }) => key))].join(", ")), 120);
@@ -281,8 +273,9 @@ export const txnActions: readonly Action[] = [
     memory: "large",
     section: "txn",
     permission: "read",
+    readOnly: true,
     run: async (request) => ({ kind: "page", content: await edited(request) }),
   },
   // Read permission is enough for a read-only transaction. The store checks each operation.
-  { path: "/txn/run", memory: "large", section: "txn", permission: "read", run },
+  { path: "/txn/run", memory: "large", section: "txn", permission: "read", run, review: edited },
 ];

@@ -9,11 +9,12 @@ import { Button, LinkButton } from "../../components/button";
 import { Checkbox, QueryForm, SelectField } from "../../components/form";
 import type { ChangeKind } from "../../../service/browse/key-scanner";
 import { Table } from "../../components/table";
-import { CommandsSection, ExactTime } from "../../components/values";
+import { type Command, CommandsSection, ExactTime } from "../../components/values";
 import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
-import type { Page, PageContent, PageRequest } from "../../page";
+import type { Page, PageRequest } from "../../page";
 import { address, type Query } from "../../query";
+import { redirect } from "../../visit";
 import { StaleNotice } from "./banners";
 import { bytesParameter, commands, ctl, curl, searchOptions } from "./commands";
 import { briefDifferences, ChangeTag } from "./difference";
@@ -68,8 +69,8 @@ export const watchPage: Page = {
   section: "watch",
   permission: "read",
   allows: readsSome,
-  async render(request): Promise<PageContent> {
-    const { query, services, origin } = request;
+  async render(request) {
+    const { query, services } = request;
     const { prefix, exact, only, search, href, bounds } = watchedOf(query);
     const fresh = await services.browser.confirm();
     const sinceText = query.text("since") ?? "";
@@ -96,12 +97,22 @@ export const watchPage: Page = {
       </QueryForm>
     );
     if (since instanceof Problem) return { title: "Watch", wide: true, status: since.status, body: filter };
-    const until = Math.min(query.number("until") ?? Infinity, scanRevision(request));
-    const after = since ?? until;
+    // A reload, a restart of the member and Back all load the URL again, and must start at the same revision.
+    if (since === undefined || query.number("after") === undefined)
+      return redirect(withParameters(href, { after: since ?? services.store.revision }));
+    const after = since;
+    const paused = query.number("paused");
+    const shownUntil = paused === undefined ? Infinity : Math.max(paused, services.store.compactedRevision);
+    const until = Math.min(query.number("until") ?? shownUntil, scanRevision(request));
     const isLive = !query.has("until");
     const found = await eventsOf(request, after, until);
     if (!found.done) {
-      const span = { after, until: query.number("until"), ...parameter("start", queryBytes(query, "start")) };
+      const span = {
+        after,
+        paused,
+        until: query.number("until"),
+        ...parameter("start", queryBytes(query, "start")),
+      };
       return scanningContent("Watch", {
         request,
         progress: found,
@@ -109,28 +120,6 @@ export const watchPage: Page = {
         href: withParameters(href, span),
       });
     }
-    const first = since === undefined ? undefined : after + 1;
-    const same = commands(
-      // After "--", watch expects a command, so a key that starts with a dash cannot be passed.
-      prefix[0] === 0x2d
-        ? undefined
-        : ctl(
-            request,
-            `watch --prev-kv${exact ? "" : " --prefix"}${only === undefined ? "" : ` --only=${only}`}${first === undefined ? "" : ` --rev=${first}`}${searchOptions(search)}`,
-            prefix,
-          ),
-      search !== undefined
-        ? undefined
-        : curl(
-            origin,
-            withParameters(`/watch?${bytesParameter(exact ? "key" : "prefix", prefix)}`, {
-              revision: first,
-              only,
-              prev: "true",
-            }),
-            "-N",
-          ),
-    );
     return {
       title: "Watch",
       wide: true,
@@ -163,12 +152,40 @@ export const watchPage: Page = {
           <div id="events">
             <EventTable request={request} rows={await rowsOf(request, after, found)} />
           </div>
-          <CommandsSection note={search === undefined ? undefined : "without the text filter"} of={same} />
+          <CommandsSection
+            note={search === undefined ? undefined : "without the text filter"}
+            of={watchCommands(request, after + 1)}
+          />
         </>
       ),
     };
   },
 };
+
+function watchCommands(request: PageRequest, first: number): Command[] {
+  const { prefix, exact, only, search } = watchedOf(request.query);
+  return commands(
+    // After "--", watch expects a command, so a key that starts with a dash cannot be passed.
+    prefix[0] === 0x2d
+      ? undefined
+      : ctl(
+          request,
+          `watch --prev-kv${exact ? "" : " --prefix"}${only === undefined ? "" : ` --only=${only}`} --rev=${first}${searchOptions(search)}`,
+          prefix,
+        ),
+    search !== undefined
+      ? undefined
+      : curl(
+          request.origin,
+          withParameters(`/watch?${bytesParameter(exact ? "key" : "prefix", prefix)}`, {
+            revision: first,
+            only,
+            prev: "true",
+          }),
+          "-N",
+        ),
+  );
+}
 
 /**
  * Polls for the events after a revision; `keys.client.js` lets a poll through when the stamp has changed. New rows go to

@@ -4,28 +4,31 @@
  * Otherwise they run as a background job.
  */
 import { utf8Text } from "../../../base/bytes";
+import type { QuotaError } from "../../../base/errors";
 import { hex16 } from "../../../base/ids";
 import { breachText } from "../../../base/domain/quota";
 import { byteField } from "../../../api/http/byte-fields";
 import { NoticeBox, Warnings } from "../../components/boxes";
 import { Button, CancelButton, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
-import { Tag } from "../../components/state";
-import { Amount, Bytes, Commands, Fact, Facts, SizeFact } from "../../components/values";
-
+import { Commands, Facts, SizeFact } from "../../components/values";
+import type { Html } from "../../html";
+import { nameJob } from "../job";
+import { quotaHref } from "../quotas/links";
 import { succeeded } from "../../outcome";
 import type { Action, Outcome, PageContent, PageRequest } from "../../page";
-import { bytesOf, countOf, plural } from "../../../base/text/format";
+import { plural } from "../../../base/text/format";
 import { plainLine } from "../../../values/visible";
 import { RegistryWarning, StaleNotice } from "./banners";
 import { isAtomic, startWriteJob, writeAtomically } from "../../../bulk/write-job";
 import { singleWrites, sizeOfAll, type Write, type WriteList } from "../../../service/kv/batches";
 import { ctl, curlJson, curlTxn, keelson } from "./commands";
+import { PlanCounts, PlannedKeys } from "./planned-keys";
 import { type About, plansOf, type Work } from "./plan";
 import { planWarnings, type WritePlan } from "../../../bulk/write-plan";
 import { withheldOf } from "../../../bulk/planned-objects";
 import { kubernetesPart } from "../../../bulk/store";
-import { CountField, isConfirmed, isCountTyped, ProtectedFields } from "./confirmations";
+import { ConfirmationFields, requireConfirmed } from "./confirmations";
 
 const commandWritesMax = 50;
 const commandBytesMax = 16 * 1024;
@@ -93,15 +96,24 @@ function isOneStep(request: PageRequest, work: Work): boolean {
   return work.to !== undefined && isAtomic(request, work);
 }
 
+export function OverQuota({ of: { breach } }: { readonly of: QuotaError }): Html {
+  return (
+    <NoticeBox tone="warn" title="These changes would exceed a quota">
+      <p>
+        {`Quota: ${breachText(breach)}. Increase the quota, or reduce the amount of data.`}{" "}
+        <a href={quotaHref(breach.target)}>Show quota</a>
+      </p>
+    </NoticeBox>
+  );
+}
+
 export function planContent(request: PageRequest, plan: WritePlan, about: About): PageContent {
-  const { created, changed, deleted, same, skipped, first, writes, bytes, revision, forbidden } = plan;
+  const { deleted, skipped, writes, bytes, revision, forbidden } = plan;
   const work = { ...plan, ...about };
-  // The page says what will happen. "Added" or "Deleted" would read backwards in an undo.
-  const verbs = { new: "Create", changed: skipped > 0 ? "Skip" : "Overwrite", deleted: "Delete" };
   const writtenKeys = writes.length - withheldOf(plan);
   const button = `${about.verb} ${plural(writtenKeys, "key")}`;
   return {
-    title: `${button}?`,
+    title: writtenKeys === 0 ? "Nothing to write" : `${button}?`,
     trail: [{ text: "Keys", href: "/ui/keys" }],
     body: (
       <>
@@ -110,43 +122,19 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
         <RegistryWarning keys={singleWrites(Iterator.from(writes).take(100)).map(({ key }) => key)} />
         <Facts class="key-facts">
           {about.facts}
-          <Fact label="To create">{countOf(created)}</Fact>
-          <Fact label={skipped > 0 ? "To skip" : "To overwrite"}>{countOf(changed)}</Fact>
-          {deleted > 0 && <Fact label="To delete">{countOf(deleted)}</Fact>}
-          <Fact label="Unchanged">{countOf(same)}</Fact>
+          <PlanCounts plan={plan} about={about} />
           <SizeFact label="Size" bytes={bytes} />
         </Facts>
-        {first.length > 0 && (
-          <ul class="first-keys" aria-label="Affected keys">
-            {first.map(({ key, kind, bytes: valueBytes, value }) => (
-              <li>
-                <Bytes of={key} />
-                <Tag>{plan.objects?.forecast.isWithheld(key) === true ? "Skip" : verbs[kind]}</Tag>
-                <Amount of={bytesOf(valueBytes)} />
-                {about.showsValues === true && value !== undefined && (
-                  <span class="second-line">
-                    {kubernetesPart(key) === "secret" ? (
-                      "Secret (hidden)"
-                    ) : (
-                      <Bytes of={value} bytesMax={80} />
-                    )}
-                  </span>
-                )}
-              </li>
-            ))}
-            {created + changed + deleted > first.length && (
-              <li class="muted">{`and ${plural(created + changed + deleted - first.length, "more key")}`}</li>
-            )}
-          </ul>
-        )}
+        <PlannedKeys plan={plan} about={about} />
         {forbidden !== undefined ? (
           <NoticeBox tone="warn" title={`You do not have permission to write ${plainLine(forbidden)}`} />
         ) : plan.overQuota !== undefined ? (
-          <NoticeBox tone="warn" title="These changes would exceed a quota">
-            <p>{`Quota: ${breachText(plan.overQuota.breach)}. Raise the quota, or select fewer keys.`}</p>
-          </NoticeBox>
+          <OverQuota of={plan.overQuota} />
         ) : writtenKeys === 0 ? (
-          <NoticeBox tone="ok" title="No changes to apply">
+          <NoticeBox tone={skipped > 0 ? "warn" : "ok"} title="No changes to apply">
+            {skipped > 0 && (
+              <p>To replace the existing keys, go back and select “Overwrite existing keys”.</p>
+            )}
             <LinkButton href="/ui/keys">Back to Keys</LinkButton>
           </NoticeBox>
         ) : (
@@ -162,8 +150,7 @@ export function planContent(request: PageRequest, plan: WritePlan, about: About)
                 name="plan"
                 value={plansOf(request.services).keep(work, request.nowMs, request.call.caller.user)}
               />
-              <ProtectedFields request={request} prefixes={about.guards ?? []} />
-              <CountField request={request} count={deleted} />
+              <ConfirmationFields guards={about.guards ?? []} count={deleted} />
               <div class="actions">
                 {" "}
                 <Button
@@ -196,10 +183,10 @@ export const writeKeys: Action = {
   permission: "write",
   run(request) {
     const { services, form, nowMs } = request;
-    const plan = plansOf(services).take(form.text("plan"), nowMs);
-    if (isCountTyped(form, plan.deleted) && isConfirmed(form, plan.guards ?? []))
-      return carryOut(request, plan);
-    return { kind: "page", content: { ...planContent(request, plan, plan), status: 422 } };
+    const plan = plansOf(services).take(form.text("plan"), nowMs, ({ guards = [], deleted }) =>
+      requireConfirmed(form, { guards, count: deleted }),
+    );
+    return carryOut(request, plan);
   },
 };
 
@@ -210,7 +197,14 @@ export async function carryOut(request: PageRequest, work: Work): Promise<Outcom
   const command = { text: whole ?? scriptOf(request, writes) };
   const count = plural(writes.length, "key");
   if (!isOneStep(request, work)) {
-    return succeeded(`/ui/jobs/${startWriteJob(request, work).id}`, `Job started: ${count}`, command);
+    const { id } = startWriteJob(request, work);
+    nameJob(id, work.title);
+    return {
+      kind: "done",
+      to: `/ui/jobs/${id}`,
+      summary: `${work.title} started: ${count} to be ${done}`,
+      command: command.text,
+    };
   }
   const revision = await writeAtomically(request, work);
   if (revision !== undefined) return succeeded(to, `${count} ${done} at revision ${revision}`, command);

@@ -28,10 +28,11 @@ import { plainText } from "../../words";
 import { HiddenSecret } from "../keys/banners";
 import { keelson, keelsonWith } from "../keys/commands";
 import { KeyLink } from "../keys/links";
-import { keyOf, parameter, queryBytes } from "../keys/list-url";
+import { base64Url, keyOf, parameter, queryBytes } from "../keys/list-url";
+import { OpeningForm } from "../restore/opening";
 import { kubernetesPart } from "../../../bulk/store";
 import { momentsPage, nameMoment } from "./moments";
-import { compareHref, momentHref, untilHelp, untilOf, untilProblem } from "./urls";
+import { compareHref, momentHref, untilHelp, untilOf } from "./urls";
 
 const pageKeys = 50;
 const forRoot = { section: "moments", permission: "root" } as const;
@@ -41,25 +42,30 @@ function momentOf({ services, query, call }: PageRequest): MomentInfo {
   return services.moments.get(query.text("name") ?? "", call);
 }
 
-/** Renders the page of a moment. If the user entered an invalid expiry time, `badUntil` puts it back in the form. */
-async function content(request: PageRequest, moment: MomentInfo, badUntil?: string): Promise<PageContent> {
+async function content(request: PageRequest, moment: MomentInfo): Promise<PageContent> {
   const { nowMs, may, query } = request;
   const asked = queryBytes(query, "prefix") ?? emptyBytes;
   const prefix = moment.prefix.startsWith(toBinaryString(asked)) ? fromBinaryString(moment.prefix) : asked;
-  const invalid = badUntil !== undefined;
   return {
     title: moment.name,
     trail: [home],
-    status: invalid ? 422 : 200,
     actions: (
       <>
         <LinkButton href={momentHref(moment, "/delete")} icon="trash-2">
           Delete
         </LinkButton>
         {!moment.lost && (
-          <LinkButton href={compareHref(moment, prefix)} kind="primary" icon="git-compare">
-            Compare with current
-          </LinkButton>
+          <>
+            <OpeningForm
+              request={request}
+              of={{ source: "point", point: moment.name, prefix64: base64Url(prefix) }}
+            >
+              <Button icon="rotate-ccw">Preview restore</Button>
+            </OpeningForm>
+            <LinkButton href={compareHref(moment, prefix)} kind="primary" icon="git-compare">
+              Compare with current
+            </LinkButton>
+          </>
         )}
       </>
     ),
@@ -84,23 +90,12 @@ async function content(request: PageRequest, moment: MomentInfo, badUntil?: stri
             </NoticeBox>
           ) : (
             may.root && (
-              <Disclosure summary="Change expiry" open={invalid}>
+              <Disclosure summary="Change expiry">
                 <Form request={request} action="/moment/until" inPlace>
                   <input type="hidden" name="name" value={moment.name} />
-                  <Field
-                    label="Expires"
-                    for="until"
-                    help={untilHelp}
-                    problem={invalid ? untilProblem : undefined}
-                  >
+                  <Field label="Expires" for="until" help={untilHelp(request)}>
                     <div class="row">
-                      <TextInput
-                        id="until"
-                        name="until"
-                        value={badUntil ?? formatTime(moment.untilMs)}
-                        width={26}
-                        invalid={invalid}
-                      />
+                      <TextInput id="until" name="until" value={formatTime(moment.untilMs)} width={26} />
                       <Button>Save</Button>
                     </div>
                   </Field>
@@ -296,9 +291,7 @@ const keepUntil: Action = {
   async run(request) {
     const { form, services, call } = request;
     const moment = services.moments.get(form.text("name") ?? "", call);
-    const typed = form.text("until") ?? "";
-    const untilMs = untilOf(request, typed);
-    if (untilMs === undefined) return { kind: "page", content: await content(request, moment, typed) };
+    const untilMs = untilOf(request, form.text("until") ?? "");
     await services.moments.keepUntil(moment.name, untilMs, call);
     return succeeded(
       momentHref(moment),

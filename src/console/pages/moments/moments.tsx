@@ -13,12 +13,14 @@ import { State } from "../../components/state";
 import { Table } from "../../components/table";
 import { Amount, Bytes, CommandsSection, Time } from "../../components/values";
 import type { Html } from "../../html";
-import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import type { Action, Page, PageContent, PageRequest } from "../../page";
 import { bytesOf, written } from "../../../base/text/format";
 import { joinSentences } from "../../../base/text/sentences";
+import { fieldProblem } from "../../refusal";
+import { zoneHelp } from "../../time-zone";
 import { keelson, keelsonWith } from "../keys/commands";
 import { revisionOfText } from "../keys/when";
-import { compareHref, momentHref, untilHelp, untilOf, untilProblem } from "./urls";
+import { compareHref, momentHref, untilHelp, untilOf } from "./urls";
 
 type Fields = Record<"name" | "at" | "prefix" | "until", string>;
 
@@ -91,22 +93,21 @@ function List({ request: { services, call, nowMs, may } }: { readonly request: P
   );
 }
 
-function content(request: PageRequest, typed: Fields, problems?: Partial<Fields>): PageContent {
+function content(request: PageRequest): PageContent {
+  const typed = fieldsOf(request.query);
   const field = (name: keyof Fields, label: string, help: string) => (
-    <Field label={label} for={name} help={help} problem={problems?.[name]}>
+    <Field label={label} for={name} help={help}>
       <TextInput
         id={name}
         name={name}
         value={typed[name]}
         mono={name === "prefix"}
         required={name === "name"}
-        invalid={problems?.[name] !== undefined}
       />
     </Field>
   );
   return {
     title: "Moments",
-    status: problems === undefined ? 200 : 422,
     body: (
       <>
         <div class="stack">
@@ -124,9 +125,13 @@ function content(request: PageRequest, typed: Fields, problems?: Partial<Fields>
             <Form request={request} action="/moments/name" inPlace>
               <div class="moment-fields">
                 {field("name", "Name", "For example, before-deploy.")}
-                {field("at", "Point in time", "A revision, or a time such as 5 min ago or 15:40.")}
+                {field(
+                  "at",
+                  "Point in time",
+                  `A revision, or a time such as 5 min ago or 15:40. ${zoneHelp(request)}`,
+                )}
                 {field("prefix", "Key prefix", "Leave empty for all keys.")}
-                {field("until", "Expires", untilHelp)}
+                {field("until", "Expires", untilHelp(request))}
               </div>
               <Button kind="primary" icon="bookmark">
                 Create moment
@@ -151,7 +156,7 @@ export const momentsPage: Page = {
   section: "moments",
   permission: "user",
   live: true,
-  render: (request) => content(request, fieldsOf(request.query)),
+  render: content,
 };
 
 export const nameMoment: Action = {
@@ -162,17 +167,12 @@ export const nameMoment: Action = {
   async run(request) {
     const { services, call } = request;
     const typed = fieldsOf(request.form);
-    const again = (problems: Partial<Fields>): Outcome => ({
-      kind: "page",
-      content: content(request, typed, problems),
-    });
     const { name, prefix } = typed;
     const fault = faultOfName(name);
-    if (fault !== undefined) return again({ name: fault });
+    if (fault !== undefined) throw fieldProblem("name", fault);
     const at = await revisionOfText(request, typed.at);
-    if (at instanceof Problem) return again({ at: joinSentences(at.message, at.details.fix) });
+    if (at instanceof Problem) throw fieldProblem("at", joinSentences(at.message, at.details.fix));
     const untilMs = untilOf(request, typed.until);
-    if (untilMs === undefined) return again({ until: untilProblem });
     try {
       const { revision } = await services.moments.name(
         { name, untilMs, revision: BigInt(at ?? 0), prefix: Buffer.from(prefix) },
@@ -189,10 +189,11 @@ export const nameMoment: Action = {
         ...(command && { command: command.text }),
       };
     } catch (error) {
-      if (isRefusal(error, "momentExists")) return again({ name: "A moment with this name already exists." });
+      if (isRefusal(error, "momentExists"))
+        throw fieldProblem("name", "A moment with this name already exists.");
       if (isRefusal(error, "tooManyRecords"))
-        return again({ name: "The maximum number of moments has been reached. Delete one first." });
-      if (isRefusal(error, "recordTooLarge")) return again({ prefix: "The prefix is too long." });
+        throw fieldProblem("name", "The maximum number of moments has been reached. Delete one first.");
+      if (isRefusal(error, "recordTooLarge")) throw fieldProblem("prefix", "The prefix is too long.");
       throw error;
     }
   },

@@ -2,7 +2,6 @@
 /** The form that sets or removes one quota. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { type QuotaTarget, targetText } from "../../../base/domain/quota";
-import { wildcardWarning } from "../../../base/text/wildcard";
 import {
   BadQuota,
   limitEntries,
@@ -12,13 +11,15 @@ import {
 } from "../../../service/quotas/quota-input";
 import { Section } from "../../components/boxes";
 import { Button } from "../../components/button";
-import { Checkbox, Form, Hidden, SelectField, TextField } from "../../components/form";
+import { Checkbox, DraftBase, Form, Hidden, SelectField, TextField } from "../../components/form";
 import { commandAction, FormCommand } from "../../components/form-command";
+import { prefixWarning } from "../../components/prefix-warning";
 import { type Command, shellQuoted } from "../../components/values";
 import type { Html } from "../../html";
 import { succeeded } from "../../outcome";
 import type { Action, Page, PageContent, PageRequest, PostRequest } from "../../page";
 import { escapeBytes } from "../../query";
+import { fieldProblem } from "../../refusal";
 import { argumentOf, bytesParameter, curl, keelson, keelsonWith } from "../keys/commands";
 import { base64Url, formBytes, queryBytes } from "../keys/list-url";
 import { quotasPath } from "./links";
@@ -34,12 +35,16 @@ const inputs = [
   ["weight", "Weight", "Used for fair scheduling. Default: 1."],
 ] as const;
 
+type Texts = { readonly [Name in QuotaField]?: string };
+
 interface Draft {
   readonly target: QuotaTarget;
   /** Whether the URL named the target. The form then shows all its limits, so an empty field removes one. */
   readonly isFixed: boolean;
   readonly exists: boolean;
-  readonly texts: { readonly [Name in QuotaField]?: string };
+  readonly texts: Texts;
+  /** The limits when the form was opened. */
+  readonly stored: Texts;
 }
 
 /** For the commands below a form that names no target yet. */
@@ -48,6 +53,7 @@ const example: Draft = {
   isFixed: false,
   exists: false,
   texts: { bytes: "500MB" },
+  stored: {},
 };
 
 const bytesOf = ({ kind, name }: QuotaTarget): Uint8Array =>
@@ -66,12 +72,22 @@ function draftOf({ form }: PostRequest): Draft {
     isFixed: fixedName !== undefined,
     exists: form.text("exists") === "true",
     texts: Object.fromEntries(quotaFields.map((field) => [field, form.text(field)?.trim() ?? ""])),
+    stored: Object.fromEntries(new URLSearchParams(form.text("stored"))),
   };
 }
 
-function inputOf({ texts }: Draft): Record<string, string | boolean> {
+function inputOf({ texts, isFixed }: Draft): Record<string, string | boolean> {
   const filled = Object.entries(texts).filter(([, text]) => text);
-  return { ...Object.fromEntries(filled), warnOnly: Boolean(texts.warnOnly) };
+  const warnOnly = Boolean(texts.warnOnly);
+  return { ...Object.fromEntries(filled), ...((isFixed || warnOnly) && { warnOnly }) };
+}
+
+/** Only what the user has changed is written, so that somebody else's change of another limit stays. */
+function changesOf({ texts, stored }: Draft): Record<string, string | boolean> {
+  const valueIn = (of: Texts, field: QuotaField) =>
+    field === "warnOnly" ? Boolean(of[field]) : of[field] || "none";
+  const changed = quotaFields.filter((field) => valueIn(texts, field) !== valueIn(stored, field));
+  return Object.fromEntries(changed.map((field) => [field, valueIn(texts, field)]));
 }
 
 function pathOf(target: QuotaTarget): string {
@@ -88,7 +104,7 @@ function setCommands(request: PageRequest, draft: Draft): [Command, ...Command[]
   if (name === undefined) return [byCurl];
   const options = quotaFields.flatMap((field) => {
     const value = input[field];
-    if (field === "warnOnly") return value ? "--warn-only" : exists || !isFixed ? "--warn-only=false" : [];
+    if (field === "warnOnly") return value ? "--warn-only" : exists ? "--warn-only=false" : [];
     const isPossible = target.kind === "prefix" || (field !== "bytes" && field !== "keys");
     if (value === undefined) return exists && isPossible ? `${optionOf(field)} none` : [];
     return `${optionOf(field)} ${shellQuoted(String(value))}`;
@@ -101,11 +117,8 @@ function HiddenTarget({ of }: { readonly of: QuotaTarget }): Html {
   return <Hidden fields={{ kind: of.kind, name64: base64Url(bytesOf(of)) }} />;
 }
 
-function content(request: PageRequest, draft: Draft, error?: BadQuota): PageContent {
+function content(request: PageRequest, draft: Draft): PageContent {
   const { target, isFixed, exists, texts } = draft;
-  const problemOf = (field: string, label: string): string | undefined =>
-    error?.field === field ? `${label} ${error.problem}.` : undefined;
-  const targetProblem = problemOf(target.kind, `The ${target.kind}`);
   const shown = inputs.filter(
     ([field]) => !isFixed || target.kind === "prefix" || (field !== "bytes" && field !== "keys"),
   );
@@ -115,7 +128,6 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
       { text: "Space", href: "/ui/space" },
       { text: "Quotas", href: quotasPath },
     ],
-    status: error === undefined ? 200 : 422,
     body: (
       <div class="narrow-page">
         <Form request={request} action="/space/quota/set" id="quota" inPlace>
@@ -128,8 +140,8 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
           {isFixed ? (
             <div class="field">
               <HiddenTarget of={target} />
-              <input type="hidden" name="exists" value={String(exists)} />
-              {targetProblem !== undefined && <p class="problem">{targetProblem}</p>}
+              <Hidden fields={{ exists: String(exists) }} />
+              <DraftBase name="stored" value={new URLSearchParams(draft.stored).toString()} />
             </div>
           ) : (
             <div class="quota-fields">
@@ -145,7 +157,6 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
               <TextField
                 label="Prefix or user"
                 name="name"
-                problem={targetProblem}
                 help="If a quota already exists, limits that you leave empty are not changed."
                 value={Buffer.from(bytesOf(target)).toString()}
                 mono
@@ -162,7 +173,6 @@ function content(request: PageRequest, draft: Draft, error?: BadQuota): PageCont
                 label={label}
                 name={field}
                 help={help}
-                problem={problemOf(field, label)}
                 value={texts[field]}
                 width={12}
                 autocomplete="on"
@@ -204,11 +214,15 @@ export const quotaPage: Page = {
     const { quotas } = await listQuotas(request);
     const limits = quotas.find((quota) => Bun.deepEquals(quota.target, target))?.limits;
     const suggested = query.text("rate");
-    const texts = {
-      ...(suggested && { requestsPerSecond: suggested }),
-      ...Object.fromEntries(limitEntries(limits ?? {})),
-    };
-    return content(request, { target, isFixed: target.name !== "", exists: limits !== undefined, texts });
+    const stored = Object.fromEntries(limitEntries(limits ?? {}));
+    const texts = { ...(suggested && { requestsPerSecond: suggested }), ...stored };
+    return content(request, {
+      target,
+      isFixed: target.name !== "",
+      exists: limits !== undefined,
+      texts,
+      stored,
+    });
   },
 };
 
@@ -221,13 +235,15 @@ const set: Action = {
     const { services, call } = request;
     const draft = draftOf(request);
     try {
-      await services.quotas.set(draft.target, inputOf(draft), call, { replace: draft.isFixed });
+      await services.quotas.set(draft.target, changesOf(draft), call);
     } catch (error) {
       if (!(error instanceof BadQuota)) throw error;
-      return { kind: "page", content: content(request, draft, error) };
+      const [name = "name", label = `The ${error.field}`] =
+        inputs.find(([field]) => field === error.field) ?? [];
+      throw fieldProblem(name, `${label} ${error.problem}.`);
     }
     const text = `Quota on ${targetText(draft.target)} set`;
-    const warning = draft.target.kind === "prefix" ? wildcardWarning(draft.target.name) : undefined;
+    const warning = draft.target.kind === "prefix" ? prefixWarning(request, draft.target.name) : undefined;
     return succeeded(quotasPath, text, setCommands(request, draft)[0], warning);
   },
 };

@@ -57,6 +57,15 @@ function Usage({ of: { limit, ratio, text } }: { readonly of: LimitUsage }): Htm
   );
 }
 
+/** The state "exceeded" also covers a quota that is exactly at its limit and has rejected no request. */
+function isFull(quota: QuotaList["quotas"][number]): boolean {
+  return (
+    quota.state === "exceeded" &&
+    quota.throttled.length === 0 &&
+    limitUsages(quota).every(({ ratio }) => ratio <= 1)
+  );
+}
+
 /** The quotas in the worst state come first. */
 export function QuotaTable({
   of: { quotas, unreachable },
@@ -102,10 +111,12 @@ export function QuotaTable({
           {
             head: "State",
             bare: true,
-            cell: ({ state, limits }) => (
+            cell: (quota) => (
               <>
-                <State tone={states[state].tone}>{states[state].text}</State>{" "}
-                {limits.warnOnly === true && <Tag>warn only</Tag>}
+                <State tone={states[quota.state].tone}>
+                  {isFull(quota) ? "Exhausted" : states[quota.state].text}
+                </State>{" "}
+                {quota.limits.warnOnly === true && <Tag>warn only</Tag>}
               </>
             ),
           },

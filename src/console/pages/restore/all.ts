@@ -4,6 +4,7 @@ import { browsePage } from "./browse";
 import { choosePage, closeSnapshot, openSnapshot, uploadSnapshot } from "./choose";
 import { copyKeys, copyPage, snapshotKeyPage, snapshotValue } from "./copy";
 import { findDeletion } from "./find-deletion";
+import { orStartAgain } from "./lost";
 import { openBackup } from "./open-backup";
 import { discardPage, discardState } from "./previous-state";
 import { cancelWork, progressPage } from "./progress";
@@ -12,13 +13,9 @@ import { undeleteKeys, undeletePage } from "./undelete";
 
 export const restorePages: readonly Page[] = [
   choosePage,
-  progressPage,
-  browsePage,
-  snapshotKeyPage,
-  snapshotValue,
-  copyPage,
-  replacePage,
-  undeletePage,
+  ...[progressPage, browsePage, snapshotKeyPage, snapshotValue, copyPage, replacePage, undeletePage].map(
+    orStartAgain,
+  ),
   discardPage,
 ];
 export const restoreActions: readonly Action[] = [

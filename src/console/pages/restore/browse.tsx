@@ -1,10 +1,10 @@
 /** @jsxImportSource #console */
 /** The third step of a restore: the user chooses keys from those that differ between the restore point and the store. */
 import { emptyBytes, fromBinaryString, toBinaryString } from "../../../base/bytes";
-import { isKeyUndo, type Preview, scopeOf } from "../../../service/restore/preview";
+import { type Preview, scopeOf } from "../../../service/restore/preview";
 import type { Counts, LevelRow } from "../../../service/restore/previews";
 import type { Answer } from "../../../api/http/answer";
-import { Empty, NoticeBox } from "../../components/boxes";
+import { Empty } from "../../components/boxes";
 import { Button, NextPageButton } from "../../components/button";
 import { Checkbox, QueryForm, TextField } from "../../components/form";
 import { type Column, Table } from "../../components/table";
@@ -15,10 +15,12 @@ import { countOf } from "../../../base/text/format";
 import { bytesParameter, commands, curl } from "../keys/commands";
 import { KeyLink } from "../keys/links";
 import { base64Url, parameter, queryBytes } from "../keys/list-url";
+import { PreviewWarnings } from "./advice";
 import { keysCommand } from "./commands";
 import { forRoot, parentOf, prefixIn, previewHref, previewOf, seeOther, sourceText, trailOf } from "./common";
 import { Screen } from "./flow";
 import { Methods } from "./methods";
+import { openParameter } from "./opening";
 
 const rowsMax = 100;
 
@@ -55,20 +57,14 @@ export const browsePage: Page = {
             curl(request.origin, keysUrl),
           )}
         >
-          {preview.warnings?.map((warning) => (
-            <NoticeBox
-              tone="warn"
-              title={isKeyUndo(preview) ? "The undo may be incomplete" : "A damaged backup was skipped"}
-            >
-              <p>{warning}</p>
-            </NoticeBox>
-          ))}
+          <PreviewWarnings of={preview.warnings} />
           <p class="lead">
             {`This compares ${sourceText(request, preview)} with the current revision, ${revision}. `}
             <strong>To leave other changes in place, select only the affected prefix or key.</strong>
           </p>
           <div id="differences">
             <QueryForm action={`/restore/${preview.id}`} class="inline filters" role="search">
+              <input type="hidden" name="open" value={openParameter(preview)} />
               {"prefix64" in here ? (
                 <>
                   <input type="hidden" name="prefix64" value={base64Url(prefix)} />

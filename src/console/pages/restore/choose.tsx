@@ -16,6 +16,7 @@ import { IdentityField, postedIdentities } from "../identity-field";
 import { keelson } from "../keys/commands";
 import { base64Url, parameter, prefixOf } from "../keys/list-url";
 import { listOf, Unreachable } from "../snapshots";
+import { inFormTerms, rethrownWith } from "./advice";
 import { type Choice, Choices } from "./choices";
 import { flagText } from "./commands";
 import {
@@ -250,7 +251,11 @@ export const openSnapshot: Action = {
   async run(request): Promise<Outcome> {
     const { form, services, call } = request;
     const before = form.text("before");
-    if (before !== undefined) return opened(await services.previews.openBefore(before, call), request);
+    if (before !== undefined)
+      return opened(
+        await services.previews.openBefore(before, call).catch(rethrownWith(inFormTerms)),
+        request,
+      );
     const info = await services.snapshots.info(form.text("snapshot") ?? "");
     if (info === undefined)
       throw new Problem("not-found", "Snapshot not found.", { fix: "Choose another snapshot." });

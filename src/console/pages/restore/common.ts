@@ -8,7 +8,9 @@ import type { PageContent, PageRequest, PostRequest } from "../../page";
 import { address } from "../../query";
 import { plainLine } from "../../../values/visible";
 import { formBytes, parameter, prefixOf } from "../keys/list-url";
+import { withBackupTimes } from "../backups/problem";
 import { snapshotOrigin } from "../snapshots";
+import { openParameter } from "./opening";
 
 /** These pages require root, because a snapshot contains all values and password hashes. */
 export const forRoot = { section: "restore", permission: "root" } as const;
@@ -38,12 +40,13 @@ export function prefixIn(request: PageRequest, preview: Preview): Uint8Array {
 
 /** Without `page`, the preview's first page. The keys of a deletion cannot be browsed, so that is its preview. */
 export function previewHref(
-  { id, origin }: Preview,
+  preview: Preview,
   page: "" | "/key" | "/value" | "/copy" | "/replace" | "/progress" = "",
   parameters: Parameters<typeof address>[1] = {},
 ): string {
-  if (page === "" && origin.kind === "deletion") return `/ui/restore/${id}/undelete`;
-  return address(`/ui/restore/${id}${page}`, parameters);
+  const [path, open] = [`/ui/restore/${preview.id}`, openParameter(preview)];
+  if (page === "" && preview.origin.kind === "deletion") return address(`${path}/undelete`, { open });
+  return address(path + page, { ...parameters, open });
 }
 
 export function seeOther(location: string): Answer {
@@ -73,7 +76,7 @@ export function trailOf(preview: Preview, prefix: Uint8Array): NonNullable<PageC
 
 /** Describes the `source` of a preview or a restore. For a stored snapshot, that is its file name. */
 export function sourceText(request: PageRequest, { source }: { readonly source: string }): string {
-  return isSnapshotName(source) ? `the snapshot ${snapshotOrigin(request, source)}` : source;
+  return isSnapshotName(source) ? `the snapshot ${snapshotOrigin(request, source)}` : withBackupTimes(source);
 }
 
 /** Undefined if the cluster accepts restores. */

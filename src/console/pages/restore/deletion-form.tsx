@@ -1,30 +1,31 @@
 /** @jsxImportSource #console */
-/** The second step of an undelete: the form that asks for a deletion by name, above the list of recent ones. */
+/** The second step of an undelete: the list of recent deletions, and the form that asks for one by name. */
 import { isUtf8 } from "node:buffer";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { formatDurationMs } from "../../../base/text/duration";
 import { formatTime } from "../../../base/text/time";
 import { defaultSinceMs, targetText } from "../../../service/undelete/target";
-import { Disclosure, NoticeBox } from "../../components/boxes";
+import { Disclosure, NoticeBox, Section } from "../../components/boxes";
 import { Button } from "../../components/button";
 import { Form, SelectField, TextField } from "../../components/form";
 import { Bytes, Fact, Facts } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageContent, PageRequest } from "../../page";
+import { zoneHelp } from "../../time-zone";
 import { isEncrypted, listingOf } from "../backups/listing";
 import { IdentityField } from "../identity-field";
 import { keelson } from "../keys/commands";
 import { base64Url, prefixOf } from "../keys/list-url";
+import { type FlagLabels, inFormTerms } from "./advice";
 import { home, sentenceOf } from "./common";
 import { intoFlag, kindLabels, type Search, type SearchField, searchIn } from "./deletion-search";
 import { recentDeletions } from "./deletions";
 import { Screen, StepButtons } from "./flow";
 
-/** Why the form is shown again. Without `field`, it is not the fault of a single one. */
-export interface Failure {
+/** Why the job of a search has ended without a preview. */
+interface Failure {
   readonly text: string;
-  readonly field?: SearchField | undefined;
-  readonly isCanceled?: boolean;
+  readonly isCanceled: boolean;
 }
 
 const labels = {
@@ -38,30 +39,26 @@ const labels = {
 } as const satisfies Record<SearchField, string>;
 
 /** The flags that the messages of the services name, and the fields that replace them. */
-const fieldsOfFlags: Readonly<Record<string, SearchField>> = {
-  "--to-time": "at",
-  "--to-revision": "at",
-  "--since": "since",
-  "--from": "from",
-  "--series": "series",
-  "--identity": "identity",
+const flagLabels: FlagLabels = {
+  "--to-time": labels.at,
+  "--to-revision": labels.at,
+  "--since": labels.since,
+  "--from": labels.from,
+  "--series": labels.series,
+  "--identity": labels.identity,
 };
 
 /** An encrypted listing only moves the identity field into view, which is not worth a slow page. */
 const listingWaitMs = 150;
 
-/** Replaces the flags in a message with the labels of their fields. The name that was searched for stays as it is. */
-function inFormTerms(message: string, { kind, name = "", apiPrefix }: Search): string {
+/** The name that was searched for stays as it is, even if it looks like a flag. */
+export function reasonOf(message: string, { kind, name = "", apiPrefix }: Search): string {
   const ownName = targetText({ kind, name, apiPrefix });
-  const inField = (whole: string, flag: string, value?: string): string => {
-    const field = fieldsOfFlags[flag];
-    if (field === undefined) return whole;
-    return `${value === undefined ? "" : `${value} in `}the field "${labels[field]}"`;
-  };
   const translated = (part: string): string =>
-    part
-      .replace(/(?<= )(--[\w-]+)(?: (\d+|[\da-f]{8})\b)?/g, inField)
-      .replace("the prefix of one:", `the prefix of one in the field "${labels.apiPrefix}":`);
+    inFormTerms(part, flagLabels).replace(
+      "the prefix of one:",
+      `the prefix of one in the field "${labels.apiPrefix}":`,
+    );
   return message.split(ownName).map(translated).join(ownName);
 }
 
@@ -84,18 +81,29 @@ export async function deletionContent(
   failure?: Failure,
 ): Promise<PageContent> {
   const [list, isEncrypted] = await Promise.all([recentDeletions(request), hasEncryptedBackups(request)]);
-  const reason = failure && sentenceOf(inFormTerms(failure.text, search));
+  const reason = failure && sentenceOf(reasonOf(failure.text, search));
   const endRevision = request.query.number("ended");
-  const mentions = (field: SearchField): boolean =>
-    failure?.field === field || reason?.includes(`"${labels[field]}"`) === true;
+  const mentions = (field: SearchField): boolean => reason?.includes(`"${labels[field]}"`) === true;
+  const form = (
+    <Section title="Search by name">
+      <SearchForm
+        request={request}
+        search={search}
+        showsTime={endRevision !== undefined || search.at !== undefined || mentions("at")}
+        needsTime={endRevision !== undefined}
+        showsIdentity={isEncrypted || search.hasIdentity === true || mentions("identity")}
+        showsOptions={(["apiPrefix", "since", "from", "series"] as const).some(mentions)}
+      />
+    </Section>
+  );
   return {
     title: "What was deleted?",
-    status: failure === undefined || failure.isCanceled === true ? 200 : 422,
+    status: failure === undefined || failure.isCanceled ? 200 : 422,
     body: (
       <Screen of="undelete" step="Deletion" commands={[keelson(request, "undelete")]}>
         {failure?.isCanceled === true ? (
           <NoticeBox tone="muted" title="The search was canceled" role="status" />
-        ) : failure !== undefined && failure.field === undefined ? (
+        ) : failure !== undefined ? (
           <NoticeBox tone="bad" title="The search failed. Nothing was changed" role="alert">
             <p>{reason}</p>
           </NoticeBox>
@@ -103,21 +111,13 @@ export async function deletionContent(
           <TimeNeeded request={request} endRevision={endRevision} />
         ) : (
           <p class="lead">
-            Select a recent deletion below, or search the history and the backups by name.
+            Select a recent deletion, or search the history and the backups by name.
             {intoFlag(request) !== undefined &&
               " This cluster is a read-only standby, so the preview shows the command that writes to its source."}
           </p>
         )}
-        <SearchForm
-          request={request}
-          search={search}
-          problems={failure?.field === undefined ? {} : { [failure.field]: reason }}
-          showsTime={endRevision !== undefined || search.at !== undefined || mentions("at")}
-          needsTime={endRevision !== undefined}
-          showsIdentity={isEncrypted || search.hasIdentity === true || mentions("identity")}
-          showsOptions={(["apiPrefix", "since", "from", "series"] as const).some(mentions)}
-        />
-        {list}
+        {/* A user who has named something continues with the form. */}
+        {(failure ?? search.name) === undefined ? [list, form] : [form, list]}
       </Screen>
     ),
   };
@@ -136,32 +136,28 @@ function TimeNeeded(props: { readonly request: PageRequest; readonly endRevision
 function SearchForm(props: {
   readonly request: PageRequest;
   readonly search: Search;
-  readonly problems: Partial<Record<SearchField, string>>;
   /** A field that is not shown is under "More options". */
   readonly showsTime: boolean;
   readonly needsTime: boolean;
   readonly showsIdentity: boolean;
   readonly showsOptions: boolean;
 }): Html {
-  const { request, search, problems, showsTime, needsTime, showsIdentity, showsOptions } = props;
+  const { request, search, showsTime, needsTime, showsIdentity, showsOptions } = props;
   const fieldOf = (field: "at" | "since" | "from" | "series") =>
     ({
       label: labels[field],
       name: field,
       value: search[field],
-      problem: problems[field],
       mono: true,
     }) as const;
   const time = (
     <TextField
       {...fieldOf("at")}
-      help="Recreate the keys as they were at this point, such as 5 min ago or 15:40, instead of searching."
+      help={`Recreate the keys as they were at this point, such as 5 min ago or 15:40, instead of searching. ${zoneHelp(request)}`}
       required={needsTime}
     />
   );
-  const identity = (
-    <IdentityField purpose="Required to search encrypted backups." problem={problems.identity} />
-  );
+  const identity = <IdentityField purpose="Required to search encrypted backups." />;
   const hasOptions = (search.apiPrefix ?? search.since ?? search.from ?? search.series) !== undefined;
   return (
     <Form request={request} action="/restore/find" id="deletion-form">
@@ -172,7 +168,7 @@ function SearchForm(props: {
           value={search.kind}
           options={Object.entries(kindLabels).map(([value, text]) => ({ value, text }))}
         />
-        <BinaryField label={labels.name} name="name" value={search.name} problem={problems.name} required />
+        <BinaryField label={labels.name} name="name" value={search.name} required />
       </div>
       {showsTime && time}
       {showsIdentity && identity}
@@ -189,7 +185,6 @@ function SearchForm(props: {
             label={labels.apiPrefix}
             name="api-prefix"
             value={search.apiPrefix}
-            problem={problems.apiPrefix}
             help="The API server's --etcd-prefix. Required only if several API servers have the namespace."
           />
           <TextField
@@ -217,7 +212,7 @@ function BinaryField({
   ...field
 }: Parameters<typeof TextField>[0] & { readonly value: string | undefined }): Html {
   const bytes = Buffer.from(fromBinaryString(value ?? ""));
-  if (value === undefined || field.problem !== undefined || (isUtf8(bytes) && /^[^\0\r\n]+$/.test(value)))
+  if (value === undefined || (isUtf8(bytes) && /^[^\0\r\n]+$/.test(value)))
     return <TextField {...field} value={bytes.toString()} mono />;
   return (
     <div class="field">

@@ -10,6 +10,7 @@ import type { DeletionList } from "../../../service/undelete/undeletes";
 import { Empty, Section } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form, Hidden } from "../../components/form";
+import { State } from "../../components/state";
 import { actionsColumn, Table } from "../../components/table";
 import { Bytes, ExactTime } from "../../components/values";
 import { WriterName } from "../../components/writer";
@@ -72,7 +73,7 @@ function Pending(): Html {
 function coverageText({ start: { revision, timeMs } }: DeletionList): string {
   if (revision <= 1) return "This list covers only the retained history, which has not been compacted yet.";
   const since = `${timeMs === undefined ? "" : `${formatTime(timeMs)}, `}revision ${revision}`;
-  return `This list covers only the retained history, since ${since}. For an older deletion, search by name above.`;
+  return `This list covers only the retained history, since ${since}. For an older deletion, search by name.`;
 }
 
 function Listed({ request, list }: { readonly request: PageRequest; readonly list: DeletionList }): Html {
@@ -84,7 +85,7 @@ function Listed({ request, list }: { readonly request: PageRequest; readonly lis
         rows={rows}
         columns={[
           { head: "Deleted", names: true, cell: ({ target }) => <TargetName of={target} /> },
-          { head: "Keys", numeric: true, cell: ({ keys }) => countOf(keys) },
+          { head: "Keys", numeric: true, cell: keysText },
           { head: "Time", cell: ({ timeMs }) => <ExactTime atMs={timeMs} nowMs={request.nowMs} /> },
           { head: "Writer", cell: ({ writer }) => <WriterName writer={writer} /> },
           actionsColumn((row: ListedDeletion) => <RowButton request={request} row={row} />),
@@ -98,6 +99,9 @@ function Listed({ request, list }: { readonly request: PageRequest; readonly lis
     </Section>
   );
 }
+
+const keysText = ({ keys, missing }: ListedDeletion): string =>
+  missing === 0 || missing === keys ? countOf(keys) : `${countOf(missing)} of ${countOf(keys)} missing`;
 
 function TargetName({ of: { kind, name, apiPrefix } }: { readonly of: Target }): Html {
   if (name === "") return <>All keys</>;
@@ -115,7 +119,8 @@ function TargetName({ of: { kind, name, apiPrefix } }: { readonly of: Target }):
 }
 
 function RowButton({ request, row }: { readonly request: PageRequest; readonly row: ListedDeletion }): Html {
-  const { target, revision, isLatest, needsTime } = row;
+  const { target, revision, missing, isLatest, needsTime } = row;
+  if (missing === 0) return <State tone="ok">Recreated</State>;
   const [name, apiPrefix] = [fromBinaryString(target.name), fromBinaryString(target.apiPrefix ?? "")];
   if (needsTime) {
     const fields = { kind: target.kind, ...parameter("name", name), ...parameter("api-prefix", apiPrefix) };

@@ -10,6 +10,7 @@ import { Table } from "../../components/table";
 import { ExactTime } from "../../components/values";
 import type { Html } from "../../html";
 import type { PageRequest } from "../../page";
+import { zoneHelp } from "../../time-zone";
 import {
   DestinationField,
   errorOf,
@@ -26,12 +27,11 @@ import { flagText } from "./commands";
 import { sourceHref } from "./common";
 import { type SourceForm, StepButtons } from "./flow";
 
-/** The values of a rejected form and its error, for showing it again. */
+/** A choice that could not be opened without an identity. */
 export interface Rejected {
   readonly value: string;
   readonly series: string | undefined;
   readonly problem: string;
-  readonly isAboutIdentity: boolean;
 }
 
 interface Sources {
@@ -73,20 +73,13 @@ export async function archiveSource(
   return { form, command: flags && [flags, ...flagText("from", from)].join(" "), isInvalid };
 }
 
-function problemsOf({ rejected, listing }: Sources) {
-  const { problem, isAboutIdentity = false } = rejected ?? {};
+function needsIdentity({ rejected, listing }: Sources): boolean {
   const found = listingOf(listing);
-  return {
-    value: problem === undefined ? undefined : rejected?.value,
-    problem: isAboutIdentity ? undefined : problem,
-    identityProblem: isAboutIdentity ? problem : undefined,
-    needsIdentity: isAboutIdentity || (found !== undefined && isEncrypted(found)),
-  };
+  return rejected !== undefined || (found !== undefined && isEncrypted(found));
 }
 
 function PointForm(sources: Sources): Html {
   const { request, prefix, from, scheduled, rejected } = sources;
-  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
   const listing = listingOf(sources.listing);
   const series = listing === undefined ? [] : seriesOf(listing);
   const destinations = [...new Set([...scheduled, ...(from === undefined ? [] : [from])])];
@@ -98,11 +91,9 @@ function PointForm(sources: Sources): Html {
         <TextField
           label="Restore to"
           name="point"
-          value={value ?? request.query.text("at")}
-          problem={problem}
-          help="A time such as 5 min ago or 15:40, a revision, or the name of a moment."
+          value={rejected?.value ?? request.query.text("at")}
+          help={`A time such as 5 min ago or 15:40, a revision, or the name of a moment. ${zoneHelp(request)}`}
           list="point-choices"
-          autofocus={problem !== undefined}
           mono
           required
         />
@@ -111,8 +102,8 @@ function PointForm(sources: Sources): Html {
             <option value={text} />
           ))}
         </datalist>
-        {needsIdentity && (
-          <IdentityField purpose="Required for an encrypted archive." problem={identityProblem} />
+        {needsIdentity(sources) && (
+          <IdentityField purpose="Required for an encrypted archive." problem={sources.rejected?.problem} />
         )}
         <Disclosure summary="More options" open={prefix.length > 0 || (from ?? rejected) !== undefined}>
           <div class="form">
@@ -158,7 +149,8 @@ function PointForm(sources: Sources): Html {
         If keys were deleted and you do not know when,{" "}
         <a href={sourceHref(prefix, "deletion")}>find the deletion</a>.
       </p>
-      <Disclosure summary="Restorable time ranges" open={problem !== undefined} class="section">
+      {/* After a refusal, the user needs to see which points exist. */}
+      <Disclosure summary="Restorable time ranges" open={request.query.has("done")} class="section">
         <p class="lead muted">
           {`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} `}
           To use another destination, <a href={sourceHref(prefix, "backup", from)}>list its backups</a>.
@@ -251,7 +243,7 @@ function BackupForm(sources: Sources): Html {
 }
 
 function BackupFields(sources: Sources): Html {
-  const { value, problem, identityProblem, needsIdentity } = problemsOf(sources);
+  const value = sources.rejected?.value;
   const { backups = [], spans = [] } = listingOf(sources.listing) ?? {};
   const isMixed = backups.some(({ series }) => series !== backups[0]!.series);
   const ofSeries = (series: string) => (isMixed ? `, series ${series}` : "");
@@ -271,7 +263,6 @@ function BackupFields(sources: Sources): Html {
     <>
       <SelectField
         label="Backup"
-        problem={problem}
         help={
           <>
             In <code>{sources.destination}</code>.{" "}
@@ -285,8 +276,8 @@ function BackupFields(sources: Sources): Html {
         value={value}
         options={options}
       />
-      {needsIdentity && (
-        <IdentityField purpose="Required for an encrypted backup." problem={identityProblem} />
+      {needsIdentity(sources) && (
+        <IdentityField purpose="Required for an encrypted backup." problem={sources.rejected?.problem} />
       )}
     </>
   );

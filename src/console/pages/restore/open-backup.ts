@@ -7,10 +7,12 @@ import type { Preview } from "../../../service/restore/preview";
 import { Problem } from "../../../api/http/problem";
 import { openPoint } from "../../../transport/http/restore-point";
 import type { Action, PostRequest } from "../../page";
+import { fieldProblem } from "../../refusal";
 import { postedIdentities } from "../identity-field";
+import { inFormTerms } from "./advice";
 import { opened, pointContent } from "./choose";
 import { forRoot, postedPrefix } from "./common";
-import { latest, type Rejected } from "./from-backups";
+import { latest } from "./from-backups";
 
 export const openBackup: Action = {
   ...forRoot,
@@ -22,27 +24,30 @@ export const openBackup: Action = {
       (field) => request.form.text(field)?.trim() || undefined,
     );
     const prefix = postedPrefix(request);
-    try {
-      if (name !== undefined) return opened(await openNamed(request, from ?? "", name), request);
-      const wanted = {
+    const open = async (): Promise<Preview> => {
+      if (name !== undefined) return openNamed(request, from ?? "", name);
+      const scope = toBinaryString(prefix) || undefined;
+      return openPoint(request, {
         at: point,
-        prefix: toBinaryString(prefix) || undefined,
+        prefix: scope,
         destination: from,
         series,
         identities: postedIdentities(request),
-      };
-      return opened(await openPoint(request, wanted), request);
+      });
+    };
+    try {
+      return opened(await open(), request);
     } catch (error) {
       if (!(error instanceof StoreError || error instanceof Problem)) throw error;
       const fix = error instanceof Problem ? error.details.fix : undefined;
-      const rejected: Rejected = {
-        value: name ?? point,
-        series,
-        problem: joinSentences(error.message, fix),
-        isAboutIdentity: error instanceof IdentityError,
-      };
+      const problem = inFormTerms(joinSentences(error.message, fix));
+      if (!(error instanceof IdentityError))
+        throw fieldProblem(name === undefined ? "point" : "name", problem);
+      if (request.form.has("identity")) throw fieldProblem("identity", problem);
+      // A button on another page has no field for the identity, so the next step asks for it.
+      const asked = { value: name ?? point, series, problem };
       const source = name === undefined ? "point" : "backup";
-      return { kind: "page", content: await pointContent(request, source, prefix, from, rejected) };
+      return { kind: "page", content: await pointContent(request, source, prefix, from, asked) };
     }
   },
 };

@@ -18,7 +18,7 @@ const discardCommand = (request: PageRequest, id: string) =>
   keelson(request, `restore --confirm ${id} --yes`);
 
 /** The restores whose previous state is still retained, newest first. */
-export function undoable({ services }: PageRequest): DoneRestore[] {
+function undoable({ services }: PageRequest): DoneRestore[] {
   return services.restores.list().filter(({ confirmed }) => !confirmed);
 }
 

@@ -9,20 +9,23 @@ import { type ObjectsResult, objectWarnings } from "../../../service/write-back/
 import type { UndeleteResult } from "../../../service/undelete/report";
 import { targetText } from "../../../service/undelete/target";
 import { undeleteJobKind } from "../../../service/undelete/undeletes";
-import { Problem } from "../../../api/http/problem";
 import { NoticeBox, Warnings } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
 import { Form } from "../../components/form";
 import { Live } from "../../components/live";
 import { Bytes, Meter } from "../../components/values";
 import type { Html } from "../../html";
+import { cancelOutcome } from "../job";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { plural, spanOf, written } from "../../../base/text/format";
 import { parameter, prefixOf } from "../keys/list-url";
+import { inFormTerms } from "./advice";
 import { forRoot, previewHref, previewOf, sourceHref, sourceText } from "./common";
 import { targetOf } from "./deletion-search";
 import { Screen } from "./flow";
-import { PreviousState, undoable, UndoForm } from "./previous-state";
+import { lostContent } from "./lost";
+import { UndoForm } from "./previous-state";
+import { Replaced } from "./replaced";
 import { Undeleted } from "./undelete-result";
 
 const words: Readonly<Record<string, { readonly title: string; readonly failed: string }>> = {
@@ -54,9 +57,16 @@ export const progressPage: Page = {
     const job = services.jobs.get(query.text("job") ?? preview.job);
     const said = job && words[job.kind];
     if (job === undefined || said === undefined)
-      throw new Problem("not-found", "Job not found on this member.", {
-        fix: "Start again on the Restore page.",
-      });
+      return lostContent(
+        request,
+        "The job is no longer listed",
+        "A member keeps only its latest jobs.",
+        <div class="actions">
+          <LinkButton href={previewHref(preview)} kind="primary">
+            Back to the preview
+          </LinkButton>
+        </div>,
+      );
     const isUndelete = preview.origin.kind === "deletion";
     if (isUndelete && job.id === preview.job) return searchContent(request, job);
     return {
@@ -82,7 +92,7 @@ export const progressPage: Page = {
               {job.error !== undefined && (
                 <>
                   <NoticeBox tone="bad" title={said.failed} role="alert">
-                    <p>{job.state === "canceled" ? "The job was canceled." : job.error}</p>
+                    <p>{job.state === "canceled" ? "The job was canceled." : inFormTerms(job.error)}</p>
                   </NoticeBox>
                   <UndoButton job={job} />
                   <BackButton request={request} job={job} />
@@ -175,18 +185,7 @@ function Done({ request, job }: { readonly request: PageRequest; readonly job: J
   const isUndo = preview.origin.kind === "undo";
   const here = parameter("prefix", prefixOf(request.query));
   const keysHref = previewHref(preview, "", here);
-  if (job.kind === "restore") {
-    const restore = undoable(request).find(({ id }) => id === (job.result as Restored).restore);
-    return (
-      <NoticeBox
-        tone="ok"
-        title={isUndo ? "The restore was undone" : "The whole store was restored"}
-        role="status"
-      >
-        {restore !== undefined && <PreviousState request={request} of={restore} />}
-      </NoticeBox>
-    );
-  }
+  if (job.kind === "restore") return <Replaced request={request} of={job.result as Restored} />;
   if (job.kind === undeleteJobKind)
     return <Undeleted preview={preview} result={job.result as UndeleteResult} />;
   if (job.kind === "copy back") {
@@ -292,7 +291,6 @@ export const cancelWork: Action = {
   run(request): Outcome {
     const preview = previewOf(request);
     const job = request.form.text("job") ?? preview.job;
-    request.services.jobs.cancel(job);
-    return { kind: "done", to: previewHref(preview, "/progress", { job }) };
+    return cancelOutcome(request, job, previewHref(preview, "/progress", { job }));
   },
 };

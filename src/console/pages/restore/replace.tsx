@@ -11,6 +11,7 @@ import { commandAction, FormCommand } from "../../components/form-command";
 import { Table } from "../../components/table";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
+import { fieldProblem } from "../../refusal";
 import { curlJson } from "../keys/commands";
 import { restoreCommand } from "./commands";
 import { forRoot, home, previewHref, previewOf, sourceText } from "./common";
@@ -58,16 +59,12 @@ function AccessList({ title, lines }: { readonly title: string; readonly lines: 
   );
 }
 
-async function replaceContent(
-  request: PageRequest,
-  withUsers: boolean,
-  problem?: string,
-): Promise<PageContent> {
+async function replaceContent(request: PageRequest, withUsers: boolean): Promise<PageContent> {
   if (previewOf(request).origin.kind === "history")
     throw new Problem("conflict", "The whole store cannot be replaced from retained history.", {
       fix: "Restore all keys instead, or use a backup.",
     });
-  const { counts, tally } = await request.services.previews.forecastReplacement(
+  const { revision, counts, tally } = await request.services.previews.forecastReplacement(
     previewOf(request).id,
     request.call,
   );
@@ -83,7 +80,6 @@ async function replaceContent(
   ];
   return {
     title: `Preview: ${verb.toLowerCase()}`,
-    status: problem === undefined ? 200 : 422,
     body: (
       <Screen step="Preview">
         <p class="lead">
@@ -91,6 +87,7 @@ async function replaceContent(
           The current state is retained, so you can undo this. The restore will:
         </p>
         <Effects preview={preview} of={tally} unchanged={counts.same} />
+        <p class="muted">{`This comparison is as of revision ${revision}. The restore also overwrites any later changes.`}</p>
         <p class="lead">
           <strong>{newerKeysText(false)}</strong>{" "}
           {isUndo && <a href={previewHref(preview)}>Restore only some keys instead</a>}
@@ -131,16 +128,11 @@ async function replaceContent(
         <AccessList title="Access that ends if you restore users" lines={access.ended} />
         <Form request={request} action={`/restore/${preview.id}/replace`} id="replace" class="decide">
           <input type="hidden" name="fingerprint" value={request.services.previews.fingerprintOf(access)} />
+          <input type="hidden" name="seen" value={revision} />
           <Checkbox name="with-users" checked={withUsers}>
             {`Also restore users and roles, and the issuers for single sign-on. ${loginText(preview, now.authEnabled)}`}
           </Checkbox>
-          <TextField
-            label={`Type "${confirmation}" to confirm`}
-            name="confirmation"
-            problem={problem}
-            width={16}
-            required
-          />
+          <TextField label={`Type "${confirmation}" to confirm`} name="confirmation" width={16} required />
           <StepButtons back={isUndo ? home.href : previewHref(preview)}>
             <Button kind="danger">{verb}</Button>
           </StepButtons>
@@ -175,15 +167,13 @@ export const replaceStore: Action = {
     const { form, services, call } = request;
     const preview = previewOf(request);
     const withUsers = form.text("with-users") !== undefined;
-    if (form.text("confirmation")?.trim().toLowerCase() !== confirmation) {
-      const problem = `Type "${confirmation}" to confirm. Nothing was changed.`;
-      return { kind: "page", content: await replaceContent(request, withUsers, problem) };
-    }
+    if (form.text("confirmation")?.trim().toLowerCase() !== confirmation)
+      throw fieldProblem("confirmation", `Type "${confirmation}" to confirm. Nothing was changed.`);
     await services.previews.requireCurrent(preview.id, form.text("fingerprint"));
     const job = services.previews.restore(preview.id, withUsers, call);
     return {
       kind: "done",
-      to: previewHref(preview, "/progress", { job: job.id }),
+      to: previewHref(preview, "/progress", { job: job.id, seen: form.text("seen") }),
       summary: `Started replacing the store${withUsers ? " and its users" : ""} with ${sourceText(request, preview)}`,
       command: replaceCommand(request, withUsers).text,
     };

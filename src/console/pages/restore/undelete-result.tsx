@@ -4,11 +4,12 @@ import { fromBinaryString } from "../../../base/bytes";
 import { plural } from "../../../base/text/format";
 import type { Preview } from "../../../service/restore/preview";
 import type { PlanReport, UndeleteResult } from "../../../service/undelete/report";
+import type { Target } from "../../../service/undelete/target";
 import { NoticeBox } from "../../components/boxes";
 import { LinkButton } from "../../components/button";
 import { Bytes } from "../../components/values";
 import type { Html } from "../../html";
-import { keyHref, linkedBytesMax, prefixHref } from "../keys/list-url";
+import { keyHref, linkedBytesMax, prefixHref, withParameters } from "../keys/list-url";
 import { previewHref } from "./common";
 import { targetOf } from "./deletion-search";
 import { KeyList } from "./effects";
@@ -40,6 +41,20 @@ export function RemarkList({
   );
 }
 
+/** The keys of a namespace share no prefix, so its link is a search. */
+export function KeysButton({ of: { kind, name, apiPrefix = "/" } }: { readonly of: Target }): Html {
+  if (name.length > linkedBytesMax) return <></>;
+  const href =
+    kind === "namespace"
+      ? withParameters(prefixHref(fromBinaryString(apiPrefix)), { find: `/${name}/` })
+      : (kind === "key" ? keyHref : prefixHref)(fromBinaryString(name));
+  return (
+    <LinkButton href={href} kind="primary" icon="arrow-right">
+      {kind === "key" ? "Show the key" : "Show the keys"}
+    </LinkButton>
+  );
+}
+
 export function Undeleted({
   preview,
   result,
@@ -48,7 +63,6 @@ export function Undeleted({
   readonly result: UndeleteResult;
 }): Html {
   const { created, existing, leftOut, skipped, firstSkipped, conflicts, firstConflicts } = result;
-  const { kind, name } = targetOf(preview);
   return (
     <>
       <NoticeBox
@@ -79,14 +93,7 @@ export function Undeleted({
         )}
       </NoticeBox>
       <div class="actions">
-        {kind !== "namespace" && name.length <= linkedBytesMax && (
-          <LinkButton
-            href={(kind === "key" ? keyHref : prefixHref)(fromBinaryString(name))}
-            icon="arrow-right"
-          >
-            {kind === "key" ? "Show the key" : "Show the keys"}
-          </LinkButton>
-        )}
+        <KeysButton of={targetOf(preview)} />
         <LinkButton href={previewHref(preview)} icon="git-compare">
           Preview again
         </LinkButton>

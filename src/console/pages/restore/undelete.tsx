@@ -2,7 +2,9 @@
 /** The preview of an undelete, and the action that recreates the missing keys. */
 import type { Answer } from "../../../api/http/answer";
 import { countOf, plural } from "../../../base/text/format";
+import type { EarlierDeletion } from "../../../service/undelete/evidence";
 import type { Deletion, PlanReport } from "../../../service/undelete/report";
+import { instantText } from "../../../service/undelete/search";
 import { resumedWarning, targetText } from "../../../service/undelete/target";
 import { Disclosure, NoticeBox } from "../../components/boxes";
 import { Button, LinkButton } from "../../components/button";
@@ -12,12 +14,14 @@ import { WriterName } from "../../components/writer";
 import type { Html } from "../../html";
 import type { Action, Outcome, Page, PageContent, PageRequest } from "../../page";
 import { commands, curlJson } from "../keys/commands";
+import { PreviewWarnings } from "./advice";
 import { deletionsHref, forRoot, previewHref, previewOf, seeOther, sentenceOf } from "./common";
 import { deletionContent } from "./deletion-form";
 import { intoFlag, previewCommand, searchOf, targetOf } from "./deletion-search";
 import { EffectSection, KeyList, listedKeysMax } from "./effects";
 import { Screen, StepButtons } from "./flow";
-import { bytesOfKey, RemarkList } from "./undelete-result";
+import { OpeningForm, openingOf } from "./opening";
+import { bytesOfKey, KeysButton, RemarkList } from "./undelete-result";
 
 /** Bounds the time to render the page. */
 const keysMax = 200;
@@ -44,9 +48,8 @@ export const undeletePage: Page = {
       return deletionContent(request, searchOf(preview), { text: preview.error, isCanceled });
     }
     if (preview.facts === undefined) return seeOther(previewHref(preview, "/progress"));
-    const { deletion, ...plan } = await services.undeletes.preview(preview.id, keysMax, call);
+    const { deletion, warnings, ...plan } = await services.undeletes.preview(preview.id, keysMax, call);
     const into = intoFlag(request);
-    const warnings = [...(preview.warnings ?? []), ...(preview.unfinished ? [resumedWarning] : [])];
     return {
       title: `Preview: undelete ${targetText(deletion.target)}`,
       body: (
@@ -66,24 +69,22 @@ export const undeletePage: Page = {
                 </NoticeBox>
               )
             )}
-            {warnings.map((warning) => (
-              <NoticeBox tone="warn" title="Warning">
-                <p>{sentenceOf(warning)}</p>
-              </NoticeBox>
+            {deletion.omitted?.map((one) => (
+              <Omitted request={request} of={one} />
             ))}
+            <PreviewWarnings of={preview.unfinished ? [...warnings, resumedWarning] : warnings} />
             <DeletionFacts of={deletion} source={preview.source} nowMs={request.nowMs} />
             <Plan of={plan} />
           </div>
           <Form request={request} action={`/restore/${preview.id}/undelete`} class="decide">
             <StepButtons back={deletionsHref}>
-              <Button
-                kind="primary"
-                reason={
-                  plan.rejection ?? (plan.counts.create === 0 ? "There is nothing to recreate" : undefined)
-                }
-              >
-                {`Recreate ${plural(plan.counts.create, "key")}`}
-              </Button>
+              {plan.counts.create === 0 ? (
+                plan.counts.existing > 0 && <KeysButton of={deletion.target} />
+              ) : (
+                <Button kind="primary" reason={plan.rejection}>
+                  {`Recreate ${plural(plan.counts.create, "key")}`}
+                </Button>
+              )}
             </StepButtons>
           </Form>
         </Screen>
@@ -91,6 +92,19 @@ export const undeletePage: Page = {
     };
   },
 };
+
+function Omitted({ request, of }: { readonly request: PageRequest; readonly of: EarlierDeletion }): Html {
+  return (
+    <NoticeBox tone="warn" title={`An earlier deletion of ${plural(of.keys, "key")} is not included`}>
+      <p>{`It began at ${instantText(of)}.`}</p>
+      <OpeningForm request={request} of={{ ...openingOf(previewOf(request)), at: String(of.revision - 1) }}>
+        <div class="actions">
+          <Button>Preview from before that deletion</Button>
+        </div>
+      </OpeningForm>
+    </NoticeBox>
+  );
+}
 
 function StandbyNotice({ command }: { readonly command: Command | undefined }): Html {
   return (

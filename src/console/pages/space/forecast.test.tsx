@@ -44,3 +44,11 @@ test("a standby is advised to raise its quota, not to discard its history", () =
   expect(text).toEndWith("increase --quota-backend-bytes.");
   expect(text).not.toMatch(/compact/i);
 });
+
+test("space that lasts for more than a year gets no advice", () => {
+  const sizes = { ...growing, growthBytesPerDay: mib };
+  const cause = { prefix: "a/", bytes: 100, newKeyBytes: 90 };
+  expect(words(<Forecast sizes={sizes} cause={cause} auto={undefined} />)).toMatch(
+    /^Enough space for more than a yearThe database is growing by [^.]*(\.\d)?[^.]*\.$/,
+  );
+});

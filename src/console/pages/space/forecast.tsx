@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /** When the database will be full, why, and what helps. */
 import { fromBinaryString } from "../../../base/bytes";
-import { hourMs } from "../../../base/text/duration";
+import { dayMs, hourMs } from "../../../base/text/duration";
 import type { Cause, SpaceService } from "../../../service/browse/space";
 import { compactionAdvice, type Deployment, settingName } from "../../../service/deployment/advice";
 import { fullIn, type Sizes as GrowthSizes } from "../../../service/status/growth";
@@ -15,6 +15,9 @@ import { parameter } from "../keys/list-url";
 
 type Sizes = GrowthSizes & Pick<MemberStatus, "growthSpanMs">;
 
+/** Beyond this, a forecast needs no action. */
+const horizonMs = 365 * dayMs;
+
 export function spaceHref(prefix: string): string {
   return address("/ui/space", parameter("prefix", fromBinaryString(prefix)));
 }
@@ -23,8 +26,7 @@ export function spaceHref(prefix: string): string {
 function roughly(ms: number): string {
   if (ms < 2 * hourMs) return `${Math.max(1, Math.floor(ms / 60_000))} min`;
   if (ms < 48 * hourMs) return `${Math.floor(ms / hourMs)} h`;
-  const days = Math.floor(ms / (24 * hourMs));
-  return days > 365 ? "more than a year" : `${days} d`;
+  return ms > horizonMs ? "more than a year" : `${Math.floor(ms / dayMs)} d`;
 }
 
 /** The time until the database is full, as shown after the label "Full in". */
@@ -45,6 +47,16 @@ export function FullIn({ sizes }: { readonly sizes: Sizes }): Html {
       {roughly(full.ms)} <span class="muted">{`based on the last ${span}`}</span> {why}
     </>
   );
+}
+
+type Full = ReturnType<typeof fullIn>;
+
+const isDistant = (full: Full): boolean => full !== undefined && full.ms > horizonMs;
+
+function headOf(full: Full): string {
+  if (full === undefined) return "Growing";
+  if (isDistant(full)) return "Enough space for more than a year";
+  return `${full.limit === "disk" ? "Disk full" : "Full"} in ${roughly(full.ms)}`;
 }
 
 /** The detailed forecast of when the database will be full. `cause` says which keys make it grow. */
@@ -85,8 +97,7 @@ export function Forecast({
   }
   if (growthBytesPerDay === undefined) return <Verdict head={`No growth in the last ${span}`} />;
   const pace = `The database is growing by ${written(bytesOf(Math.round(growthBytesPerDay / 24)))} per hour, based on the last ${span}.`;
-  const when =
-    full === undefined ? "Growing" : `${full.limit === "disk" ? "Disk full" : "Full"} in ${roughly(full.ms)}`;
+  const when = headOf(full);
   const { lastingGrowth: lasting } = sizes;
   // If new keys are the main cause, the advice below applies.
   const isLimited =
@@ -102,7 +113,7 @@ export function Forecast({
         )}
       </Verdict>
     );
-  if (cause === undefined)
+  if (cause === undefined || isDistant(full))
     return (
       <Verdict head={when}>
         <p>{pace}</p>

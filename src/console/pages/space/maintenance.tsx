@@ -13,6 +13,7 @@ import { WatchingClients } from "../../components/watchers";
 import type { Html } from "../../html";
 import { succeeded } from "../../outcome";
 import type { Action, Page, PageContent, PageRequest } from "../../page";
+import { zoneHelp } from "../../time-zone";
 import { address } from "../../query";
 import { bytesOf, countOf, plural, written } from "../../../base/text/format";
 import { parseAgeMs } from "../../../base/text/time";
@@ -109,7 +110,7 @@ async function preview(request: PageRequest, given: string | undefined): Promise
           label="Remove history before"
           for="to"
           problem={problem}
-          help="A revision, a moment name, or a time such as now, 1 h ago or 15:40."
+          help={`A revision, a moment name, or a time such as now, 1 h ago or 15:40. ${zoneHelp(request)}`}
         >
           <div class="row">
             <TextInput id="to" name="to" value={text} width={22} invalid={problem !== undefined} />

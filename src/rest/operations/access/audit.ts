@@ -27,8 +27,10 @@ const AuditPage = named("AuditPage", {
       detail: field.text("The target of the action. Never contains passwords, tokens or values."),
       result: {
         ...oneOf(auditResults),
-        description: "`unknown`: the request failed, but may have been applied.",
+        description:
+          "`unknown`: the request failed, but may have been applied. A job has two entries: `started`, and then `ok`, `failed` or `canceled`.",
       },
+      job: field.optionalText("The ID of the job that this entry belongs to."),
       error: Type.Optional(Type.String()),
       count: field.optionalInteger("The number of repeated events that this entry represents."),
     }),

@@ -107,7 +107,6 @@ export class Activity {
       this.#silent.delete(id);
       return report;
     } catch {
-      // The member is unreachable, or runs an older release without this call.
       this.#silent.add(id);
       return undefined;
     }

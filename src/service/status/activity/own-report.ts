@@ -7,8 +7,9 @@ import { fromBinaryString } from "../../../base/bytes";
 import type { DelayedFlow } from "../../../member/scheduling/delays";
 import { endOfKeys } from "../../../watch/interval-index";
 import type { Watcher, WatchStream } from "../../../watch/stream";
+import { hotKeys } from "./hot-keys";
 import { spanOfKeys } from "./key-span";
-import { type Report, reportRowsMax, type Row, type SlowWatcher } from "./report";
+import { type Report, reportRowsMax, type SlowWatcher } from "./report";
 import { agentName, type Sampler, userName } from "./sampler";
 import { leading } from "./tally";
 
@@ -22,9 +23,6 @@ export interface ActivitySources {
   takeStallMs(): number;
 }
 
-/** Whether a statistics row has enough samples to be reliable. With very few, a key could look hot by chance. */
-const isTelling = ({ samples, requests }: Row): boolean => samples >= 3 || samples === requests;
-
 export function ownReport(
   sources: ActivitySources,
   windowMs: number,
@@ -33,7 +31,7 @@ export function ownReport(
   delayed: readonly DelayedFlow[] = [],
 ): Report {
   const { tally, coveredMs } = sources.sampler.sum(windowMs);
-  const { methods, clients, prefixes, keys, loads, errors, causes } = tally.tables;
+  const { methods, clients, prefixes, loads, errors, causes } = tally.tables;
   const connections = sources.grpcConnections();
   const watching = slowWatchers(sources, member, revision);
   return {
@@ -43,7 +41,7 @@ export function ownReport(
     methods: leading(methods.values(), reportRowsMax),
     clients: leading(clients.values(), reportRowsMax),
     prefixes: leading(prefixes.values(), reportRowsMax),
-    keys: leading([...keys.values()].filter(isTelling), reportRowsMax),
+    keys: leading(hotKeys(tally), reportRowsMax),
     loads: leading(loads.values(), reportRowsMax),
     errors: leading(errors.values(), reportRowsMax),
     causes: leading(causes.values(), reportRowsMax),

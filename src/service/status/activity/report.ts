@@ -27,6 +27,8 @@ export const RowShape = Type.Object({
   requests: Type.Number(),
   /** Number of sampled requests. If it is less than `requests`, the other figures are estimates. */
   samples: Type.Number(),
+  /** The variance of the estimate `requests`. */
+  variance: Type.Optional(Type.Number()),
   writes: Type.Number(),
   failed: Type.Number(),
   found: Type.Number(),

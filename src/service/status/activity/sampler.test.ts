@@ -9,9 +9,8 @@ import { windowsMs } from "./windows";
 
 const sizes = { requestBytes: 10, answerBytes: 20 };
 
-function sampling() {
+function sampling(seed = 1) {
   let nowMs = 0;
-  let seed = 1;
   const random = (): number => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647;
   const sampler = new Sampler({
     member: "1",
@@ -68,15 +67,55 @@ test("a flood is sampled, method counts are exact, and the hot key and the costl
 });
 
 test("the first request after a flood is not overcounted", () => {
-  const { request, pass, report } = sampling();
+  const { sampler, request, pass } = sampling();
   for (let at = 0; at < 10_000; at++) request("Put", "flood");
   pass();
   request("Put", "single");
   pass();
-  expect(report().keys.map(({ of, requests }) => [of.key, requests])).toEqual([
+  const { keys } = sampler.sum(60_000).tally.tables;
+  expect([...keys.values()].map(({ of, requests }) => [of.key, requests])).toEqual([
     ["flood", 10_000],
     ["single", 1],
   ]);
+});
+
+/** The listed keys after a load of puts. `keyOf` gets the number of the request. */
+function listedKeys(seconds: number, perSecond: number, keyOf: (at: number) => string, seed: number) {
+  const { request, pass, report } = sampling(seed);
+  for (let at = 1; at <= seconds * perSecond; at++) {
+    request("Put", keyOf(at));
+    if (at % perSecond === 0) pass();
+  }
+  return report(300_000).keys;
+}
+
+test.each([
+  [500, 1, 8_000],
+  [500, 8, 1_000],
+  [20, 2, 4_000],
+  [500, 120, 200],
+  [60, 120, 200],
+])("a uniform load over %d keys (%d s at %d/s) has no key with a false count", (keys, seconds, perSecond) => {
+  const each = (seconds * perSecond) / keys;
+  for (let seed = 1; seed <= 5; seed++)
+    for (const { requests } of listedKeys(seconds, perSecond, (at) => `k/${at % keys}`, seed))
+      expect(requests).toBeWithin(each / 1.5, each * 1.5);
+});
+
+test.each([
+  [2, 1, 8_000],
+  [4, 8, 1_000],
+  [20, 120, 200],
+])("a key with every %dth request (%d s at %d/s) is the only hot key", (nth, seconds, perSecond) => {
+  for (let seed = 1; seed <= 5; seed++) {
+    const listed = listedKeys(seconds, perSecond, (at) => (at % nth === 0 ? "hot" : `k/${at % 499}`), seed);
+    expect(listed.map(({ of }) => of.key)).toEqual(["hot"]);
+  }
+});
+
+test("without sampling, each key is listed with its exact count", () => {
+  const listed = listedKeys(2, 3, (at) => (at === 1 ? "once" : "often"), 1);
+  expect(listed.map(({ requests }) => requests)).toEqual([5, 1]);
 });
 
 slowTest("each window counts every request once, memory is bounded, and old requests expire", () => {

@@ -29,6 +29,7 @@ export function emptyRow(of: Subject = {}): Row {
 export function addRow(sum: Row, row: Row, times = 1): void {
   sum.requests += row.requests * times;
   sum.samples += row.samples;
+  sum.variance = (sum.variance ?? 0) + (row.variance ?? 0) + times * (times - 1);
   sum.writes += row.writes * times;
   sum.failed += row.failed * times;
   sum.found += row.found * times;
@@ -71,6 +72,8 @@ export class Tally {
   };
   slowRequests: SlowRequest[] = [];
   slowCount = 0;
+  /** The most requests that a key can have lost because its rows were dropped. */
+  droppedKeyRequests = 0;
 
   /** Adds one sampled request, which represents `weight` requests. */
   addSample(sample: Row, weight: number): void {
@@ -110,6 +113,7 @@ export class Tally {
 
   add(other: Tally): void {
     addRow(this.total, other.total);
+    this.droppedKeyRequests += other.droppedKeyRequests;
     for (const name of tableNames) {
       for (const [id, row] of other.tables[name]) addRow(rowIn(this.tables[name], id, row.of), row);
     }
@@ -128,7 +132,12 @@ export class Tally {
       if (table.size <= rowsMax) continue;
       const kept = new Set(leading(table.values(), keptMax));
       const shorter = new Map<string, Row>();
-      for (const [id, row] of table) if (kept.has(row)) shorter.set(id, row);
+      let dropped = 0;
+      for (const [id, row] of table) {
+        if (kept.has(row)) shorter.set(id, row);
+        else dropped = Math.max(dropped, row.requests);
+      }
+      if (name === "keys") this.droppedKeyRequests += dropped;
       this.tables[name] = shorter;
     }
   }

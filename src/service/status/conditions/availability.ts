@@ -16,9 +16,9 @@ import { plural } from "../../../base/text/format";
 import { type Deployment, recoveryAdvice } from "../../deployment/advice";
 import type { ClusterReport } from "../report";
 import { toleranceOf } from "../tolerance";
-import { canWrite, named, outOfService } from "../verdict-types";
+import { canWrite, learnerAdvice, named, outOfService } from "../verdict-types";
 import { foreignPeersIn, problemsOr } from "./list";
-import { type Answering, answeringIn, deploymentIn, nameOf, names } from "./measured";
+import { type Answering, answeringIn, nameOf, names } from "./measured";
 import { judgeAlarm, judgeVoters, noAlarms } from "./rules";
 
 /** A single member that only its own machine can reach is meant to have no redundancy. */
@@ -34,7 +34,7 @@ export function availabilityConditions(
   doctor?: { problems: readonly string[] | undefined },
 ): Condition[] {
   const { alarms, members } = report;
-  const [answering, deployment] = [answeringIn(report), deploymentIn(report)];
+  const [answering, deployment] = [answeringIn(report), report.deployment];
   const raised = alarms.map(({ type, member }) =>
     judgeAlarm(
       type,
@@ -59,10 +59,16 @@ function outdatedQuorum({ verdict: { cause, sentence, reasons } }: ClusterReport
   return cause === "outdated" ? critical("quorum", sentence, reasons.join(" ")) : undefined;
 }
 
-function quorum(
-  { members, leader, managed, verdict, conditions = [] }: ClusterReport,
-  deployment: Deployment,
-): Condition {
+/** For a cluster in which all members respond. */
+function redundancy({ members, managed, conditions = [] }: ClusterReport, deployment: Deployment): Condition {
+  const found = judgeVoters(members.filter(({ learner }) => !learner).length, deployment);
+  const remedy =
+    foreignPeersIn(conditions)?.remedy ?? (managed === undefined ? learnerAdvice(members) : undefined);
+  return found.state === "verified" || remedy === undefined ? found : { ...found, remedy };
+}
+
+function quorum(report: ClusterReport, deployment: Deployment): Condition {
+  const { members, leader, managed, verdict, conditions = [] } = report;
   if (members.some(({ state }) => state === "checking"))
     return notChecked("quorum", "Not all members have reported their status yet.");
   const fenced = members.filter((member) => member.fenced === true);
@@ -107,10 +113,7 @@ function quorum(
         `Can lose ${spare} of ${voters.length} voting members. ${cause}`,
         "See the ports check.",
       );
-    const found = judgeVoters(voters.length, deployment);
-    return found.state === "verified" || foreign?.remedy === undefined
-      ? found
-      : { ...found, remedy: foreign.remedy };
+    return redundancy(report, deployment);
   }
   // A learner that has never started does not change the verdict.
   const isAwaited =

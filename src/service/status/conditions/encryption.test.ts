@@ -5,12 +5,9 @@ import { examineEncryption, judgeBackupEncryption } from "./encryption";
 
 const off = { state: "off", progress: 1, pending: [] };
 const done = { ...off, state: "encrypted", masterKeyId: "a", masterKeyVerified: true };
-const [older, silent] = [undefined, null];
+const silent = null;
 
-function findingsOf(
-  reports: readonly (object | undefined | null)[],
-  backupSchedule: object | null = null,
-): string {
+function findingsOf(reports: readonly (object | null)[], backupSchedule: object | null = null): string {
   const members = reports.map((encryption, at) => ({
     name: `m${at + 1}`,
     figures: encryption === null ? null : { encryption },
@@ -23,7 +20,7 @@ function findingsOf(
 }
 
 test.each([
-  [[off, older], "unknown: Encryption at rest is disabled."],
+  [[off, off], "unknown: Encryption at rest is disabled."],
   [
     [done, done, { ...done, masterKeyId: "b" }],
     "ok: Data directory: encrypted on m1, m2, m3. Master key: a on m1, m2; b on m3.",
@@ -36,9 +33,9 @@ test.each([
     [done, { ...done, masterKeyVerified: false }],
     "ok: Data directory: encrypted on m1, m2. Master key: a on m1, m2. Do not discard old keys yet: the current key is not verified on m2.",
   ],
-  [[done, off, older], "warn: Data directory: encrypted on m1; not encrypted on m2, m3."],
+  [[done, off, off], "warn: Data directory: encrypted on m1; not encrypted on m2, m3."],
   [[{ ...done, state: "encrypting", progress: 0.999 }], "warn: Data directory: encrypting (99 %) on m1."],
-  [[done, { ...done, problem: "master key: down" }], "warn: m2: master key: down."],
+  [[done, { ...done, problem: "master key: down", masterKeyFailing: true }], "warn: m2: master key: down."],
   [[{ ...done, encryptionRisks: [{ risk: "A risk.", fix: "" }] }], "warn: m1: A risk."],
 ])("the members' encryption settings are assessed (%#)", (reports, text) =>
   expect(findingsOf(reports)).toBe(text),

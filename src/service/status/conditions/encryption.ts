@@ -1,7 +1,7 @@
 /** The check of encryption at rest. If some data is encrypted, it reports the data that is not. */
 import { type Condition, failed, notChecked, verified, warning } from "../../../base/domain/condition";
 import { plural } from "../../../base/text/format";
-import { type EncryptionReport, isMasterKeyFailing } from "../encryption";
+import type { EncryptionReport } from "../encryption";
 import type { EncryptionRisk } from "../encryption-risks";
 import { encryptedMembers, masterKeysText, statesText, usesEncryption } from "../encryption-summary";
 import type { ReportFacts } from "../report";
@@ -45,11 +45,14 @@ export function judgeBackupEncryption(isDirectoryEncrypted: boolean, schedule: S
   ];
 }
 
-function judgeProblem(name: string, report: Pick<EncryptionReport, "state" | "problem">): Condition[] {
+function judgeProblem(
+  name: string,
+  report: Pick<EncryptionReport, "state" | "problem" | "masterKeyFailing">,
+): Condition[] {
   if (report.problem === undefined) return [];
   const text = `${name}: ${report.problem}.`;
-  const waiting = report.state === "waiting" ? "Complete the upgrade and check the member's log." : undefined;
-  if (!isMasterKeyFailing(report)) return [warning(check, text, waiting)];
+  const waiting = report.state === "waiting" ? "Check the member's log." : undefined;
+  if (report.masterKeyFailing !== true) return [warning(check, text, waiting)];
   // A member that cannot use its master key keeps serving, but cannot restart.
   const fix =
     "The member retries automatically. Do not restart it while the KMS is unavailable, because startup would block.";
@@ -59,8 +62,8 @@ function judgeProblem(name: string, report: Pick<EncryptionReport, "state" | "pr
 export function examineEncryption(overview: ReportFacts): Condition[] {
   const members = encryptedMembers(overview);
   const isUsed = usesEncryption(members);
-  const known = members.filter(({ isKnown }) => isKnown);
-  const states = new Set(known.map(({ encryption }) => encryption?.state ?? "off"));
+  const known = members.flatMap(({ name, encryption }) => (encryption ? { name, ...encryption } : []));
+  const states = new Set(known.map(({ state }) => state));
   const text = `Data directory: ${statesText(members)}.`;
   const fix =
     isUsed && states.has("off")
@@ -68,7 +71,7 @@ export function examineEncryption(overview: ReportFacts): Condition[] {
       : (states.has("encrypting") || states.has("decrypting")) &&
         "Wait until the conversion is complete. Run keelson status to see the remaining steps.";
   const findings = [
-    ...known.flatMap(({ name, encryption }) => (encryption ? judgeProblem(name, encryption) : [])),
+    ...known.flatMap((member) => judgeProblem(member.name, member)),
     ...(fix ? [warning(check, text, fix)] : []),
     ...overview.members.flatMap((member) =>
       judgeRisks(`${member.name || member.id}: `, member.machine?.encryptionRisks ?? []),

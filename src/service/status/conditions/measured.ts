@@ -1,7 +1,4 @@
-/**
- * The conditions that follow from the figures of all members. They need only fields that earlier releases report too,
- * so they also cover older members, and `keelson doctor` derives them itself from the report of an older server.
- */
+/** The conditions that follow from the figures of all members. */
 import {
   type Condition,
   critical,
@@ -20,7 +17,6 @@ import { examineEncryption } from "./encryption";
 import { problemsOr } from "./list";
 import {
   autoCompacting,
-  isOfClient,
   judgeBackup,
   judgeCertificates,
   judgeFsyncs,
@@ -42,13 +38,10 @@ const worstFirst = <Item>(items: readonly Item[], badness: (item: Item) => numbe
 
 export const answeringIn = ({ members }: ReportFacts): Answering[] =>
   members.filter((member): member is Answering => member.figures !== null);
-export const deploymentIn = ({ deployment, managed }: ReportFacts): Deployment =>
-  deployment ?? (managed === undefined ? "static" : "managed");
 
-/** Only a member can tell that the latest compaction was part of a restore, so the report does not include that. */
 export function measuredConditions(facts: ReportFacts, isCompactedByRestore = false): Condition[] {
-  const { lastBackup, backupSchedule } = facts;
-  const [members, deployment, nowMs] = [answeringIn(facts), deploymentIn(facts), Date.parse(facts.time)];
+  const { lastBackup, backupSchedule, deployment } = facts;
+  const [members, nowMs] = [answeringIn(facts), Date.parse(facts.time)];
   const last = lastBackup && { ...lastBackup, ageMs: nowMs - Date.parse(lastBackup.takenAt) };
   const sizes = worstFirst(members, ({ figures }) => figures.databaseBytes).map((member) =>
     judgeSpace(nameOf(member), member.figures, deployment, facts.standby !== undefined),
@@ -130,7 +123,7 @@ function certificates(members: readonly Answering[], nowMs: number, deployment: 
     own.map((one) => ({
       file: `${one.file} on ${name}`,
       atMs: Date.parse(one.expiresAt),
-      ofClient: isOfClient(one),
+      ofClient: one.ofClient,
     })),
   );
   const findings = [
@@ -191,7 +184,7 @@ function compaction(
   );
 }
 
-/** Only root gets the state of quotas, and only from releases that have them. */
+/** Only root gets the state of quotas. */
 function quotas({ quotas: found }: ReportFacts): Condition[] {
   if (found === undefined) return [];
   return problemsOr(

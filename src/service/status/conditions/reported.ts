@@ -1,6 +1,6 @@
-/** The wire format of the conditions that members send to each other. It must stay compatible with release 0.5.0. */
+/** The wire format of the conditions that members send to each other. */
 import { type Static, Type } from "@sinclair/typebox";
-import { type Condition, warning } from "../../../base/domain/condition";
+import type { Condition } from "../../../base/domain/condition";
 import { oneOf } from "../../../member/requests/peer-json";
 
 const texts = { text: Type.String(), remedy: Type.Optional(Type.String()) };
@@ -20,13 +20,8 @@ export function sentCondition({ overdue, advisory, ...rest }: Condition): SentCo
   return { ...rest, ...(overdue && { isOverdue: true }), ...(advisory && { isAdvisory: true }) };
 }
 
-/** Releases up to 0.4.0 report only which jobs are paused. Fields of newer releases are dropped, as they may be secret. */
-export function receivedConditions(status: {
-  conditions?: SentCondition[];
-  pausedJobs?: string[];
-}): Condition[] {
-  const { conditions, pausedJobs = [] } = status;
-  if (conditions === undefined) return pausedJobs.map((text) => warning("jobs", `${text}.`));
+/** Fields of newer releases are dropped, as they may be secret. */
+export function receivedConditions({ conditions }: { conditions: SentCondition[] }): Condition[] {
   return conditions.map(({ name, state, text, remedy, reason, ageMs, isOverdue, isAdvisory, forRoot }) => ({
     name,
     state,

@@ -32,7 +32,7 @@ import {
   replaceAdvice,
   settingName,
 } from "../../deployment/advice";
-import { type BackupPlace, copyKind, isInDataDirectory } from "../../snapshots/last-backup";
+import { type BackupPlace, copyKind } from "../../snapshots/last-backup";
 import type { Figures } from "../report";
 
 const { backup, certificates, compaction, descriptors, disk, space } = conditionTable;
@@ -130,11 +130,6 @@ interface Expiry {
   readonly ofClient?: boolean;
 }
 
-export function isOfClient({ file, ofClient }: Omit<Expiry, "atMs">): boolean {
-  // Older members report only the name.
-  return ofClient ?? file.startsWith("client certificate of ");
-}
-
 export function judgeCertificates(all: readonly Expiry[], nowMs: number): Condition[] {
   const name = "certificates";
   return [...new Map(all.map((one) => [`${one.file} ${one.atMs}`, one])).values()]
@@ -143,13 +138,13 @@ export function judgeCertificates(all: readonly Expiry[], nowMs: number): Condit
       const leftMs = one.atMs - nowMs;
       if (leftMs >= certificates.levels.warningDays * dayMs)
         return verified(name, `The next known expiry is in ${span(leftMs)}: ${one.file}.`);
-      const fix = isOfClient(one)
+      const fix = one.ofClient
         ? "Reissue it with keelson credentials --client, and give it to the client."
         : undefined;
       if (leftMs > 0) return warning(name, `${one.file} expires in ${span(leftMs)}.`, fix);
       const text = `${one.file} expired ${span(-leftMs)} ago.`;
       // The expiry of a client's certificate affects only that client.
-      return { ...critical(name, text, fix), ...(isOfClient(one) ? { advisory: true } : { summary: text }) };
+      return { ...critical(name, text, fix), ...(one.ofClient ? { advisory: true } : { summary: text }) };
     });
 }
 
@@ -234,7 +229,7 @@ export function judgeBackup(
   if (risk !== undefined) return { ...failed("backup", `${text} ${risk}`, remedy), summary: risk };
   if (schedule?.checkUnfinished === true)
     return notChecked("backup", `${text} The check of the backup destination has not finished.`);
-  const isExposed = last !== undefined && isInDataDirectory(last);
+  const isExposed = last?.inDataDirectory === true;
   if (
     last !== undefined &&
     !isExposed &&

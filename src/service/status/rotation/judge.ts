@@ -32,9 +32,7 @@ const accepts = (one: Known, other: Known): boolean => one.secrets.includes(othe
 export function judgeRotation(answers: readonly Answer[]): Condition {
   const known = answers.flatMap(({ name, response }) => (response ? { name, ...response } : []));
   const silent = namesOf(answers.filter(({ response }) => response === undefined));
-  const absent = silent
-    ? [`No report from ${silent}: unreachable, wrong secret, or release 0.4.0 or older.`]
-    : [];
+  const absent = silent ? [`No report from ${silent}: unreachable or wrong secret.`] : [];
   const secrets = new Set(known.flatMap((member) => member.secrets));
   if (secrets.size === 1 && silent === "")
     return verified(rotationName, "All members accept only one cluster secret.");
@@ -60,7 +58,7 @@ export function judgeRotation(answers: readonly Answer[]): Condition {
   const waits = [...(behind ? [`Waiting for: ${behind}.`] : []), ...absent];
   const stage = waits.length > 0 ? "is in progress" : "is complete on all members";
   const memberFixes = [
-    ...(silent ? [`Start or upgrade ${silent}, and check the secret file there.`] : []),
+    ...(silent ? [`Start ${silent}, and check the secret file there.`] : []),
     ...(behind ? [`Restart ${behind} with ${files[step]}, one member at a time.`] : []),
   ];
   // Clients can switch only when all members accept the new secret.

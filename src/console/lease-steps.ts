@@ -1,0 +1,28 @@
+/** Leases in the command history. A replayed grant gets another ID, so later steps must use that one. */
+import { hex16 } from "../base/ids";
+
+/** A script line that runs `grant` and stores the new lease ID in a variable named after the original ID. */
+export function grantStep(grant: { readonly text: string }, id: bigint): string {
+  return `lease_${hex16(id)}=$(${grant.text} | cut -d ' ' -f 2)`;
+}
+
+const grants = /^lease_([\da-f]{16})=/gm;
+const shellParts = /\\[^]|\$'(?:\\[^]|[^'\\])*'|'[^']*'|[^'\\$]+/g;
+/** The places in which commands name a lease. An ID within a key or value is the user's data. */
+const uses = /(--lease=|lease revoke |"lease":"|^'lease\(.*\) \S+ ")([\da-f]{1,16})\b/gi;
+
+/** Returns a function for the commands of a script, in order. It replaces the IDs of the leases that these grant. */
+export function leaseRenamer(): (command: string) => string {
+  const granted = new Set<string>();
+  return (command) => {
+    for (const [, id] of command.matchAll(grants)) granted.add(id!);
+    return command.replace(shellParts, (part) => {
+      const quote = /^\$?'/.exec(part)?.[0];
+      return part.replace(uses, (whole, before: string, typed: string) => {
+        const id = typed.toLowerCase().padStart(16, "0");
+        if (!granted.has(id)) return whole;
+        return quote === undefined ? `${before}"$lease_${id}"` : `${before}'"$lease_${id}"${quote}`;
+      });
+    });
+  };
+}

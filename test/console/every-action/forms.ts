@@ -1,0 +1,161 @@
+/** Finds, fills and submits the console's forms by their actions and field names, so that labels may change. */
+import { type Locator, type Page, selectors } from "playwright-core";
+import { untilAnswered } from "../../tools/until";
+import { settled } from "../navigation";
+
+/** By name: the text to type or the option to select, true to tick a box, or the content of a file to upload. */
+export type Fields = Readonly<Record<string, string | true | Buffer>>;
+
+export interface Step {
+  /** The path of an action as in `src/console/pages.ts`, or "GET" and the path of a form that opens a preview. */
+  readonly action: string;
+  readonly fields?: Fields | undefined;
+  /** A selector, if several buttons submit to the action. */
+  readonly button?: string | undefined;
+}
+
+/** CSS cannot follow a button's `form` and `formaction` attributes. */
+export function registerSubmitButtons(): Promise<void> {
+  const queryAll = `(root, pattern) => [...root.querySelectorAll("button:not([hidden])")].filter((button) => {
+    if (button.type !== "submit" || button.form === null) return false;
+    const url = button.getAttribute("formaction") ?? button.form.getAttribute("action");
+    const method = button.getAttribute("formmethod") ?? button.form.getAttribute("method");
+    return new RegExp(pattern).test(method + " " + url.split(/[?#]/)[0]);
+  })`;
+  return selectors.register("submits", `({ queryAll: ${queryAll} })`, { contentScript: true });
+}
+
+/** Matches the paths of an action, in a regular expression. */
+export const pathPattern = (action: string): string => `/ui${action.replace(/:\w+/, "[^/]+")}`;
+
+export function submitButtons(page: Page, action: string): Locator {
+  const request = action.startsWith("GET ") ? `get /ui${action.slice(4)}` : `post ${pathPattern(action)}`;
+  return page.locator(`submits=^${request.replace(/:\w+/, "[^/]+")}$`);
+}
+
+export function buttonOf(page: Page, { action, button = "button" }: Step): Locator {
+  return submitButtons(page, action).and(page.locator(button)).first();
+}
+
+export async function isShown(page: Page, step: Step): Promise<boolean> {
+  return (await buttonOf(page, step).count()) > 0;
+}
+
+/** Several forms of a page may have a field of this name. */
+async function fieldOf(page: Page, step: Step, name: string): Promise<Locator> {
+  const selector = `[name="${name}"]:not([type=hidden])`;
+  const own = page.locator("form", { has: buttonOf(page, step) }).locator(selector);
+  return ((await own.count()) > 0 ? own : page.locator(`main ${selector}`)).first();
+}
+
+async function unfold(target: Locator): Promise<void> {
+  for (const summary of await target.locator("xpath=ancestor::details[not(@open)]/summary").all())
+    await summary.click();
+}
+
+export async function fill(page: Page, step: Step): Promise<void> {
+  for (const [name, value] of Object.entries(step.fields ?? {})) {
+    const field = await fieldOf(page, step, name);
+    await unfold(field);
+    if (value === true) await field.check();
+    else if (typeof value !== "string")
+      await field.setInputFiles({ name: "upload", mimeType: "application/octet-stream", buffer: value });
+    else if ((await field.locator("option").count()) > 0) await field.selectOption(value);
+    else await field.fill(value);
+  }
+  await unfold(buttonOf(page, step));
+}
+
+/** Returns the fields that have lost their input, ignoring passwords and files. */
+export async function lostInput(page: Page, step: Step): Promise<string[]> {
+  const lost: string[] = [];
+  for (const [name, value] of Object.entries(step.fields ?? {})) {
+    const field = await fieldOf(page, step, name);
+    if ((await field.count()) === 0) lost.push(name);
+    else if (/password|file/.test((await field.getAttribute("type")) ?? "")) continue;
+    else if ((value === true ? await field.isChecked() : await field.inputValue()) !== value) lost.push(name);
+  }
+  return lost;
+}
+
+function untilResponse(page: Page): Promise<void> {
+  const isAnswered = "!window.awaitsAnswer || document.querySelector('#upload-state.problem') !== null";
+  return untilAnswered("the form is answered", () => page.evaluate<boolean>(isAnswered));
+}
+
+/** Clicks the step's button, and waits for the next page, or for the response that a script shows in this one. */
+export async function press(page: Page, step: Step, click = (button: Locator) => button.click()) {
+  await page.evaluate(`window.awaitsAnswer = true;
+    document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
+      if (ctx.sourceElement.matches("form") && !ctx.hx?.redirect) window.awaitsAnswer = false;
+    })`);
+  await click(buttonOf(page, step));
+  await untilResponse(page);
+  await settled(page);
+}
+
+export async function submit(page: Page, step: Step): Promise<void> {
+  await fill(page, step);
+  await press(page, step);
+}
+
+/** Unlike `page.goBack`, this does not throw if the browser shows its error page. */
+export async function goBack(page: Page): Promise<void> {
+  await page.evaluate("window.isLeft = true");
+  const browser = await page.context().newCDPSession(page);
+  const { entries, currentIndex } = await browser.send("Page.getNavigationHistory");
+  await browser.send("Page.navigateToHistoryEntry", { entryId: entries[currentIndex - 1]!.id });
+  await browser.detach();
+  await untilAnswered("the page before is shown", () => page.evaluate<boolean>("!window.isLeft"));
+  await settled(page);
+}
+
+/** The second click comes after the member has received the first, and before its response has crossed a slow link. */
+export async function doubleClick(button: Locator): Promise<void> {
+  const page = button.page();
+  await button.hover();
+  const link = await page.context().newCDPSession(page);
+  const delay = (latency: number) =>
+    link.send("Network.emulateNetworkConditions", {
+      offline: false,
+      latency,
+      downloadThroughput: -1,
+      uploadThroughput: -1,
+    });
+  const click = async (clickCount: number): Promise<void> => {
+    await page.mouse.down({ clickCount });
+    await page.mouse.up({ clickCount });
+  };
+  await link.send("Network.enable");
+  // On a busy machine, the second click could otherwise hit the next page.
+  await delay(20_000);
+  await click(1);
+  await Bun.sleep(120);
+  await click(2);
+  await delay(150);
+  await untilResponse(page);
+  await link.detach();
+}
+
+/** The hidden fields of the step's form that the user can also edit in a GET form, which would not change them. */
+export async function contradictableFields(page: Page, step: Step): Promise<string[]> {
+  const names = async (fields: Locator): Promise<string[]> =>
+    Promise.all(
+      (await fields.all()).map(async (one) => (await one.getAttribute("name"))!.replace(/64$/, "")),
+    );
+  const editable = await names(page.locator("main form[method=get] [name]:not([type=hidden], button)"));
+  const form = page.locator("main form", { has: buttonOf(page, step) });
+  return (await names(form.locator("[type=hidden]"))).filter((name) => editable.includes(name));
+}
+
+/** Why the user cannot continue from this page. Undefined if they can. */
+export async function deadEnd(page: Page): Promise<string | undefined> {
+  if (!page.url().startsWith("http") || (await page.locator("main h1").count()) === 0)
+    return `the browser's error page, or a bare response: ${await page.innerText("body")}`;
+  const onward = page.locator(
+    "main :is(.notice a, .trail a, button, a.button):not([href='/ui/'], [data-back])",
+  );
+  const isError = (await page.locator("main #problem:not(.refusal)").count()) > 0;
+  if (!isError || (await onward.filter({ visible: true }).count()) > 0) return undefined;
+  return `an error page that leads only to Overview: ${page.url()} ${await page.innerText("#problem")}`;
+}
