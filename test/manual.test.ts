@@ -5,7 +5,6 @@ import { basename, dirname, join, relative } from "node:path";
 import { slugOf } from "../src/console/components/markdown";
 import { topicPath, topics } from "../src/console/manual";
 import { manualIndex } from "../src/console/manual-index";
-import { movedSectionsOf } from "../src/console/moved-sections";
 import { Glob } from "bun";
 import { CertificateFolder } from "../src/command/certs/folder";
 import { parseTopLevel } from "../src/command/top-level";
@@ -14,7 +13,7 @@ import { keelsonVersion } from "../src/base/version";
 import { executableName, releaseTargets } from "../src/release/plan";
 import { scenarios } from "./bench/profiles";
 import { repositoryDir } from "./tools/install";
-import { anchorsOf, manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
+import { manualBlock, manualPages, markedBlocks, pageText } from "./tools/manual";
 import { scratchDir } from "./tools/server";
 
 const ownPages = ["CHANGELOG.md", ...manualPages.filter((page) => page !== "README.md")];
@@ -83,22 +82,6 @@ test("every link from the program into the manual leads to an existing page and 
     ({ page, anchor }) => page === undefined || (anchor !== undefined && !hasAnchor(page, anchor)),
   );
   expect(broken.map(({ path, link }) => `${path}: ${link}`)).toEqual([]);
-});
-
-test("a moved section leads to an existing heading, and does not hide one", () => {
-  const wrong = topics.flatMap(({ name, text }) =>
-    movedSectionsOf(name).filter(({ anchor, href }, at, all) => {
-      const [page, section] = basename(href).split("#");
-      const target = topics.find((topic) => topic.name === page);
-      return (
-        target === undefined ||
-        (section !== undefined && !anchorsOf(target.text.source).includes(section)) ||
-        anchorsOf(text.source).includes(anchor) ||
-        all.findIndex((other) => other.anchor === anchor) !== at
-      );
-    }),
-  );
-  expect(wrong).toEqual([]);
 });
 
 test("every marked block is run by a test that names its mark", () => {

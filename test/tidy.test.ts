@@ -285,7 +285,7 @@ test("every file with markup declares its JSX import source", () => {
 /** Why: a file that nothing reaches is read, kept and mended for nothing. */
 test("every source file is reached from an entry point or a test", () => {
   const entry =
-    /\.test\.tsx?$|\.d\.ts$|jsx-runtime\.ts$|^src\/(?:main|build|proto\/codec\/generator\/write-codecs|reference\/pages|release\/files|release\/images)\.ts$|worker\.ts$|^test\/run\.ts$|^test\/compiler\/(?:simulator-main|require-compiled)\.ts$|^test\/[\w-]+\/(?:run|generator|record-order)\.ts$|^test\/tools\//;
+    /\.test\.tsx?$|\.d\.ts$|jsx-runtime\.ts$|^src\/(?:main|build|proto\/codec\/generator\/write-codecs|reference\/pages|release\/files|release\/images)\.ts$|worker\.ts$|^test\/run\.ts$|^test\/compiler\/(?:simulator-main|require-compiled)\.ts$|^test\/[\w-]+\/(?:run|generator|record-order)\.ts$|^test\/(?:tools|fixtures\/scenarios)\//;
   const entries = sources.filter(({ path }) => entry.test(path));
   const reached = new Set<string>();
   const queue = entries.map(({ path }) => path);

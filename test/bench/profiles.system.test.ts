@@ -72,9 +72,9 @@ test("the soak, a cold start, a member as a service and a real API server run", 
   expect(results.find(({ row }) => row.key === "failed")!.ours).toBe(0);
 });
 
-test("ctl get and the comparison with the last JIT release yield figures for both sides", async () => {
-  const results = await bench("--rows ctl-get,against-warm-jit");
-  expect(results).toHaveLength(4);
+test("ctl get and the comparison with the last release yield figures for both sides", async () => {
+  const results = await bench("--rows ctl-get,reads-and-maintenance --phases start");
+  expect(results).toHaveLength(3);
   expect([titlesWithout(results, "ours"), titlesWithout(results, "theirs")]).toEqual([[], []]);
 });
 

@@ -11,7 +11,7 @@ import { messageOf } from "../../src/base/errors";
 import { nearestName } from "../../src/config/nearest";
 import { ensureEtcd } from "../tools/etcd";
 import { repositoryDir, runToEnd } from "../tools/install";
-import { ensureReleased, type Release, releases } from "../tools/released";
+import { ensureReleased, lastRelease } from "../tools/released";
 import { KubernetesObjects } from "./objects/objects";
 import { profiles, scenarios } from "./profiles";
 import { againstBuild, compared, rowResult, type RowResult, shown, type Side, tableOf } from "./results";
@@ -83,15 +83,12 @@ function compiledHere(): string {
   return outfile;
 }
 
-/** Returns etcd, or what `against` names: this build, a release by version or commit, or an executable. */
+/** Returns etcd, or what `against` names: this build, the last release, or an executable. */
 async function opponent(against: string | undefined): Promise<Subject> {
   if (against === undefined) return { name: `etcd ${(await ensureEtcd()).version}`, kind: "etcd" };
   if (against === "self") return { name: "without the flags", kind: "keelson", executable: ourExecutable() };
-  const release = (Object.keys(releases) as Release[]).find(
-    (version) => version === against || (against.length >= 7 && releases[version].commit.startsWith(against)),
-  );
-  if (release !== undefined)
-    return { name: `keelson ${release}`, kind: "keelson", executable: ensureReleased(release) };
+  if (against === lastRelease)
+    return { name: `keelson ${lastRelease}`, kind: "keelson", executable: ensureReleased() };
   const executable = resolve(against);
   try {
     accessSync(executable, constants.X_OK);

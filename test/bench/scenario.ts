@@ -1,7 +1,7 @@
 /** What a scenario of the benchmark is given, and what it returns. */
 import type { Cluster, ClusterOptions } from "../tools/cluster";
 import type { ManagedCluster } from "../tools/managed-cluster";
-import type { Release } from "../tools/released";
+import type { lastRelease } from "../tools/released";
 import type { Server } from "../tools/server";
 
 /** One number for one row of the table. */
@@ -73,8 +73,8 @@ export interface Scenario {
   readonly pairs?: number;
   /** What `--phases` can select. */
   readonly phases?: readonly string[];
-  /** What the goals refer to, if not to etcd: a release, or this build without `ownFlags`. */
-  readonly against?: Release | "self";
+  /** What the goals refer to, if not to etcd: the last release, or this build without `ownFlags`. */
+  readonly against?: typeof lastRelease | "self";
   /** Flags that only our side gets. */
   readonly ownFlags?: (scratch: string, executable: string) => readonly string[];
   /** Flags for every Keelson server, including a release that this build is compared with. etcd does not get them. */

@@ -22,7 +22,6 @@ import { ensureEtcd } from "../tools/etcd";
 import { startEtcdFrom } from "../tools/etcd-restore";
 import { runToEnd } from "../tools/install";
 import { manualBlock, manualPath } from "../tools/manual";
-import { ensureReleased } from "../tools/released";
 import { RestoreClient } from "../tools/restores";
 import { type S3Server, startS3 } from "../tools/s3";
 import { keelsonCommand, scratchDir, startKeelson } from "../tools/server";
@@ -68,24 +67,25 @@ test("the bucket and one private key restore a lost cluster to a point in time",
   const [bucket, folder] = ["s3://backups/encrypted", scratchDir("backups")];
   const cluster = await startCluster({ size: 3, kind: "keelson", flags: s3.flags });
   try {
-    // Only a follower has the flags, so the leader must take the recipients from the cluster.
+    // Only the followers have the flags, so the leader must take the recipients from the cluster.
     const leader = await cluster.leader();
-    const follower = cluster.members.find((member) => member !== leader)!;
-    const url = follower.clientUrl;
+    const followers = cluster.members.filter((member) => member !== leader);
+    const url = followers[0]!.clientUrl;
     const api = new RestoreClient(url);
     // Large enough for a multipart upload.
     for (let at = 0; at < 9; at++) await put(url, `large/${at}`, randomBytes(500_000).toHex());
     await put(url, "marked/a", "marked in the backup");
-    await follower.stop();
-    await follower.start({
-      flags: [
-        `--backup-recipient=${recipient}`,
-        `--backup-recipient=${other.recipient}`,
-        "--backup-schedule=@yearly",
-        `--backup-to=${bucket},${folder}`,
-        "--backup-log-interval=1s",
-      ],
-    });
+    const flags = [
+      `--backup-recipient=${recipient}`,
+      `--backup-recipient=${other.recipient}`,
+      "--backup-schedule=@yearly",
+      `--backup-to=${bucket},${folder}`,
+      "--backup-log-interval=1s",
+    ];
+    for (const follower of followers) {
+      await follower.stop();
+      await follower.start({ flags });
+    }
     await untilBackedUp(url);
     await put(url, "marked/b", "marked in the log");
     await untilArchived(url);
@@ -246,9 +246,4 @@ test("encryption is enabled on an existing series, and commands and REST accept 
   expect(
     [...filesIn(server.dataDir), server.logFile].filter((path) => readFileSync(path).includes(secret)),
   ).toEqual([]);
-  // The previous release must not restore the older, unencrypted backup as the newest state.
-  const files = filesIn(folder);
-  const fetch = [ensureReleased("0.2.0"), "snapshot", "fetch", folder, join(work, "old.db")];
-  expect(() => runToEnd(fetch)).toThrow("written by a newer Keelson");
-  expect(filesIn(folder)).toEqual(files);
 });

@@ -112,17 +112,17 @@ test("a managed cluster does not form until the encryption of its backups is cho
 });
 
 test.each([
-  ["flags", "backup-flags"],
-  ["a setup file", "setup-file"],
+  ["flags", "backup-flags", "--backup-recipient"],
+  ["a setup file", "setup-file", "backup.recipients"],
 ] as const)(
   "an existing cluster takes no unencrypted backups for a new schedule from %s",
-  async (source, condition) => {
+  async (source, condition, setting) => {
     const [member, to] = [await startEncrypted(), newFolder()];
     await member.stop();
     const flags = [key, ...sources[source](to)];
     expect(await check(member, flags)).toEqual({ code: 0, output: expect.stringContaining(problem) });
     await member.start({ flags });
-    await untilCondition(member.clientUrl, condition, problem);
+    await untilCondition(member.clientUrl, condition, `${problem}; set ${setting} `);
     expect((await backupStatus(member.clientUrl)).schedule).toBeUndefined();
     expect(existsSync(to)).toBe(false);
 
@@ -177,7 +177,7 @@ test.each(Object.entries(requests))(
 
 test("an unencrypted schedule of 0.8.0 continues, and is a failure that leaves the members ready and safe to stop", async () => {
   const flags = [key, ...scheduleFlags(newFolder())];
-  const firstStart = () => ({ executable: ensureReleased("0.8.0") });
+  const firstStart = () => ({ executable: ensureReleased() });
   cluster = await startCluster({ size: 3, flags, firstStart });
   const first = cluster.members[0]!;
   await untilBackedUp(first.clientUrl);

@@ -1,58 +1,64 @@
 /** Which backup recipients are in effect after a sequence of setup files. */
 import { afterEach, expect, test } from "bun:test";
-import { cpSync, rmSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { generateIdentity } from "../../src/base/crypto/age/keys";
+import { cpSync, rmSync } from "node:fs";
 import type { BackupStatusJson } from "../../src/rest/operations/backups";
-import { type Cluster, startCluster } from "../tools/cluster";
-import { ensureReleased } from "../tools/released";
-import { RestoreClient } from "../tools/restores";
-import { scratchDir } from "../tools/server";
+import { type FolderCluster, portablePath } from "../fixtures/folder-cluster";
+import {
+  changedByCommand,
+  changedByFile,
+  type Identities,
+  RecipientsMember,
+  unpackRecipients,
+} from "../fixtures/scenarios/recipients";
 import { until } from "../tools/until";
 
-let cluster: Cluster;
-afterEach(() => cluster.kill());
+let cluster: FolderCluster;
+afterEach(() => cluster[Symbol.asyncDispose]());
 
-const keys = new Map(["A", "B", "C", "D"].map((name) => [name, generateIdentity()]));
-const recipientsOf = (names: string) => Array.from(names, (name) => keys.get(name)!.recipient);
+/** `data` is one of the data directories of 0.5.0, or a new one. */
+function memberOn(data: string): RecipientsMember {
+  cluster = unpackRecipients();
+  return new RecipientsMember(cluster, data, JSON.parse(cluster.read("identities.json")) as Identities);
+}
+
+/** The first start on the data of 0.5.0 also waits for the feature level. */
+const untilInEffect = ({ url }: { readonly url: string }): Promise<void> =>
+  until("the file is in effect", async () =>
+    /setup file is applied|differs from the setup file/.test(
+      await (await fetch(`${url}/api/v1/overview`)).text(),
+    ),
+  );
 
 // A step is "listed=in effect", where "-" omits the field. Each step also has its own destination, except "same".
+// Recipients that a command has changed are left alone until a file has listed them.
 test.each([
-  ["0.5.0", "A", "B", "A=B C=C"],
-  ["0.5.0", "A", "B", "-=B A=B"],
-  ["0.5.0", "A", "B", "same=B B=B A=B AC=B BC=BC"],
-  ["0.5.0", "", "B", "=B B=B =B"],
-  ["0.5.0", "A", "A", "C=C A=C =C C=C"],
-  ["this release", "A", "", "A=A =A"],
+  ["0.5.0", "A", "B", "same=B C=B B=B C=C"],
+  ["0.5.0", "A", "B", "same=B -=B A=B"],
+  ["0.5.0", "A", "B", "same=B B=B A=B AC=B B=B BC=BC"],
+  ["0.5.0", "", "B", "same=B B=B =B"],
+  ["0.5.0", "A", "A", "same=A C=C A=C =C C=C"],
+  ["this release", "A", "", "A= = C=C"],
   ["this release", "A", "B", "AC=B B=B A=B"],
-  ["this release", "A", "AB", "A=AB ABC=ABC A=A"],
+  ["this release", "A", "AB", "A=AB ABC=AB AB=AB ABC=ABC A=A"],
 ])("under %s, the file lists '%s' and a command sets '%s', then: %s", async (release, first, set, steps) => {
-  const folder = scratchDir("file-recipients");
-  const file = join(folder, "setup.yaml");
-  const write = (names: string, destination: number) => {
-    const recipients = names === "-" ? undefined : recipientsOf(names);
-    const to = [join(folder, `backups-${destination}`)];
-    writeFileSync(file, JSON.stringify({ backup: { schedule: "@yearly", to, recipients } }));
-    return to;
-  };
-  const to = write(first, 0);
-  cluster = await startCluster({
-    firstStart: () => (release === "0.5.0" ? { executable: ensureReleased(release) } : {}),
-    size: 1,
-    kind: "keelson",
-    flags: [`--apply-file=${file}`, "--bcrypt-cost=4"],
-  });
-  const member = cluster.members[0]!;
-  const api = new RestoreClient(member.clientUrl);
-  await api.ok("PUT", "/backups/schedule", { when: "@yearly", to, recipients: recipientsOf(set) });
+  const member = memberOn(release === "0.5.0" ? changedByCommand(first, set) : "new");
+  if (release === "0.5.0") member.writeFile(first);
+  else {
+    member.backup.to = "new-backups";
+    await member.changeByCommand(first, set);
+  }
   for (const [at, step] of steps.split(" ").entries()) {
     const [listed = "", expected = ""] = step.split("=");
-    await member.stop();
-    const destinations = listed === "same" ? to : write(listed, at + 1);
-    await member.start();
+    if (listed !== "same") {
+      member.backup.to = `backups-${at + 1}`;
+      member.writeFile(listed);
+    }
+    const { server, api } = await member.start();
+    await untilInEffect(server);
     const found = await api.ok<{ to: string[]; recipients?: string[] }>("GET", "/backups/schedule");
-    expect(found.to).toEqual(destinations);
-    expect(found.recipients?.toSorted() ?? [], step).toEqual(recipientsOf(expected).toSorted());
+    expect(found.to).toEqual([portablePath(member.backup.to)]);
+    expect(found.recipients?.toSorted() ?? [], step).toEqual(member.recipientsOf(expected).toSorted());
+    await server.stop();
   }
 });
 
@@ -60,73 +66,78 @@ test.each([
 const hasReplaced = (dataDir: string): boolean =>
   Bun.spawnSync(["grep", "-rq", '"replacedRecipients":.[0-9]', dataDir]).success;
 
-/** Starts a single member whose file lists A. */
-async function startWithFile(first: { executable?: string }, keep: string) {
-  const folder = scratchDir("file-recipients");
-  const [file, identities] = [join(folder, "setup.yaml"), join(folder, "identities")];
-  const backup = { schedule: "@yearly", to: join(folder, "backups"), keep };
-  const write = (names: string) =>
-    writeFileSync(file, JSON.stringify({ backup: { ...backup, recipients: recipientsOf(names) } }));
-  write("A");
-  writeFileSync(identities, Array.from(keys.values(), ({ text }) => text).join("\n"), { mode: 0o600 });
-  const flags = [`--apply-file=${file}`, "--bcrypt-cost=4"];
-  cluster = await startCluster({ firstStart: () => first, size: 1, kind: "keelson", flags });
-  const member = cluster.members[0]!;
-  const api = new RestoreClient(member.clientUrl);
-  const restartWith = async (names: string, options = {}) => {
-    await member.stop();
-    write(names);
-    await member.start(options);
-    return (await api.ok("GET", "/backups/schedule"))["recipients"];
+/** A single member that is restarted with other files. The functions resolve with the names of the recipients in effect. */
+function restartable(data: string, to: string, keep: string) {
+  const member = memberOn(data);
+  const backup = Object.assign(member.backup, { to, keep });
+  const identities = Object.entries(member.identities);
+  cluster.write("identities", identities.map(([, { text }]) => text).join("\n"));
+  let running: Awaited<ReturnType<RecipientsMember["start"]>> | undefined;
+  const inEffect = async () => {
+    const { recipients } = await running!.api.ok<{ recipients: string[] }>("GET", "/backups/schedule");
+    return recipients.map((one) => identities.find(([, { recipient }]) => recipient === one)![0]).join("");
+  };
+  const restartWith = async (names: string, ...flags: string[]) => {
+    await running?.server.stop();
+    member.writeFile(names);
+    running = await member.start(...flags);
+    await untilInEffect(running.server);
+    return inEffect();
   };
   const recoverWith = async (names: string, ...point: string[]) => {
-    await member.stop();
-    rmSync(member.dataDir, { recursive: true });
-    const source = [`--restore-from=${backup.to}`, `--restore-identity-file=${identities}`];
-    return restartWith(names, { begin: ["--name", member.name, ...source, ...point] });
+    await running?.server.stop();
+    rmSync(cluster.path(data), { recursive: true });
+    const source = [`--restore-from=${portablePath(backup.to)}`, "--restore-identity-file=identities"];
+    return restartWith(names, ...source, ...point);
   };
-  await api.run("/backups");
-  return { api, member, backup, restartWith, recoverWith };
+  /** Resolves with the name of the backup. */
+  const backUp = async () => {
+    await running!.api.run("/backups");
+    const { destinations } = await running!.api.ok<BackupStatusJson>("GET", "/backups/status");
+    return destinations[0]!.newest!.name;
+  };
+  return { backup, inEffect, restartWith, recoverWith, backUp };
 }
 
 test.each(["no further backup", "retention", "a change of destination", "a recovery"])(
   "a recipient that only the backups of 0.5.0 have named stays replaced after %s",
   async (event) => {
-    const released = { executable: ensureReleased("0.5.0") };
-    const { api, member, backup, restartWith, recoverWith } = await startWithFile(released, "10");
-    expect(await restartWith("B", released)).toEqual(recipientsOf("B"));
-    await api.run("/backups");
-    backup.keep = "1";
+    const { backup, restartWith, recoverWith, backUp } = restartable(changedByFile, "backups", "1");
+    expect(hasReplaced(cluster.path(changedByFile))).toBe(false);
     if (event === "a change of destination") backup.to += "-other";
-    expect(await restartWith("B")).toEqual(recipientsOf("B"));
-    if (event !== "no further backup") await api.run("/backups");
-    await until("the leader has read the manifests", () => hasReplaced(member.dataDir));
-    expect(await (event === "a recovery" ? recoverWith : restartWith)("A")).toEqual(recipientsOf("B"));
-    expect(await restartWith("C")).toEqual(recipientsOf("C"));
+    expect(await restartWith("B")).toBe("B");
+    if (event !== "no further backup") await backUp();
+    await until("the leader has read the manifests", () => hasReplaced(cluster.path(changedByFile)));
+    expect(await (event === "a recovery" ? recoverWith : restartWith)("A")).toBe("B");
+    expect(await restartWith("C")).toBe("C");
   },
 );
 
 test("a recovery to an earlier point knows the recipients that were replaced later, even without their backups", async () => {
-  const { api, backup, restartWith, recoverWith } = await startWithFile({}, "1");
-  const [early] = (await api.ok<BackupStatusJson>("GET", "/backups/status")).destinations;
-  cpSync(backup.to, `${backup.to}-early`, { recursive: true });
+  const { backup, inEffect, restartWith, recoverWith, backUp } = restartable("new", "new-backups", "1");
+  await restartWith("A");
+  const early = await backUp();
+  cpSync(cluster.path(backup.to), cluster.path("early"), { recursive: true });
   for (const names of ["B", "C"]) {
-    expect(await restartWith(names)).toEqual(recipientsOf(names));
-    await api.run("/backups");
+    expect(await restartWith(names)).toBe(names);
+    await backUp();
   }
-  cpSync(`${backup.to}-early`, backup.to, { recursive: true });
-  await recoverWith("B", `--restore-backup=${early!.newest!.name}`);
-  await api.run("/backups");
-  expect(await api.ok("GET", "/backups/schedule")).toMatchObject({ recipients: recipientsOf("C") });
-  expect(await restartWith("BC")).toEqual(recipientsOf("C"));
-  expect(await restartWith("D")).toEqual(recipientsOf("D"));
+  cpSync(cluster.path("early"), cluster.path(backup.to), { recursive: true });
+  await recoverWith("B", `--restore-backup=${early}`);
+  await backUp();
+  expect(await inEffect()).toBe("C");
+  expect(await restartWith("BC")).toBe("C");
+  // No file has set the inherited recipient, so it is left alone until one has listed it.
+  expect(await restartWith("C")).toBe("C");
+  expect(await restartWith("D")).toBe("D");
 });
 
 test("recipients that a recovery replaces at once count as replaced", async () => {
-  const { api, restartWith, recoverWith } = await startWithFile({}, "10");
-  const [early] = (await api.ok<BackupStatusJson>("GET", "/backups/status")).destinations;
+  const { restartWith, recoverWith, backUp } = restartable("new", "new-backups", "10");
+  await restartWith("A");
+  const early = await backUp();
   await restartWith("B");
-  await api.run("/backups");
-  expect(await recoverWith("C", `--restore-backup=${early!.newest!.name}`)).toEqual(recipientsOf("C"));
-  expect(await restartWith("B")).toEqual(recipientsOf("C"));
+  await backUp();
+  expect(await recoverWith("C", `--restore-backup=${early}`)).toBe("C");
+  expect(await restartWith("B")).toBe("C");
 });

@@ -10,7 +10,6 @@ import { GrpcClient as OwnClient } from "../../src/client/grpc-client";
 import { Watcher } from "../../src/client/watcher";
 import { pages } from "../../src/console/pages";
 import { GrpcCode, refusals } from "../../src/base/errors";
-import { strictAuthLevel } from "../../src/base/feature-level";
 import { hex16 } from "../../src/base/ids";
 import { Permission_Type as Type } from "../../src/proto/gen/etcd/auth_pb";
 import { Lock } from "../../src/proto/gen/etcd/lock_pb";
@@ -325,8 +324,6 @@ test("without users, a client certificate names its holder in the history, the a
   };
   const client = new GrpcClient(url, { tls: tlsOf("over-grpc") });
   cleanups.push(() => client.close());
-  const { member } = harness.server;
-  expect(await member.reachesLevel(strictAuthLevel)).toBe(true);
 
   await client.call(KV.method.put, { key: bytes("a") });
   await fetch(`${url}/v3/kv/put`, { method: "POST", body: '{"key":"YQ=="}', tls: tlsOf("over-gateway") });

@@ -267,7 +267,7 @@ test("sql reads an etcd snapshot, and status reports that an etcd server is not 
     expect((await keelson("sql", join(folder, "etcd.db"), "SELECT key, value FROM keys")).out).toBe(
       "from\tetcd\n",
     );
-    expect((await keelson("status", "--endpoints", etcd.url)).error).toContain("not a Keelson REST endpoint");
+    expect((await keelson("status", "--endpoints", etcd.url)).error).toContain("for etcd, use keelson ctl");
   } finally {
     await etcd.kill();
   }

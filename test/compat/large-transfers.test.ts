@@ -70,45 +70,46 @@ test("twenty lists of the whole store, half of them stalled, take less than 100 
   expect(server.log()).toContain("aborted a partially sent range response");
 });
 
-test("an upgrade from 0.6.0 and a rollback work after bulk loads, with a snapshot in each direction", async () => {
-  const release = { executable: ensureReleased("0.6.0") };
-  await using held = new AsyncDisposableStack();
-  const cluster = await startCluster({
-    size: 3,
-    flags: ["--snapshot-catchup-entries=5", "--election-timeout=5000"],
-    firstStart: () => release,
+if (isFullLevel)
+  test("an upgrade from the last release and a rollback work after bulk loads, with a snapshot in each direction", async () => {
+    const release = { executable: ensureReleased() };
+    await using held = new AsyncDisposableStack();
+    const cluster = await startCluster({
+      size: 3,
+      flags: ["--snapshot-catchup-entries=5", "--election-timeout=5000"],
+      firstStart: () => release,
+    });
+    held.defer(() => cluster.kill());
+    const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
+    // Enough objects to trigger log truncation, so that a stopped member needs a snapshot.
+    const client = objectsOf(25_000);
+    const restart = async (member: ClusterMember, build = {}) => {
+      await member.stop();
+      await member.start(build);
+    };
+    async function catchUp(member: ClusterMember, version: number, build = {}): Promise<void> {
+      await member.stop();
+      await client.write([(await cluster.leader()).server!], signal, version);
+      const { length } = member.server!.log();
+      const server = await member.start(build, 60_000);
+      await until("a snapshot is installed", () =>
+        server.log().includes("installed the leader's snapshot", length),
+      );
+      await client.list(server, signal);
+    }
+
+    await catchUp(first, 0);
+    await restart(second);
+    await catchUp(third, 1, release);
+    // Keep at least one member on the release. Otherwise the feature level rises, which prevents a rollback.
+    await restart(first, release);
+    await restart(third);
+    for (const member of [second, third]) await restart(member, release);
+
+    const hashes = new Set<number>();
+    for (const { server } of cluster.members) {
+      await client.verify(server!, signal);
+      hashes.add((await call(server!, signal, Maintenance.method.hashKV, {})).hash);
+    }
+    expect(hashes.size).toBe(1);
   });
-  held.defer(() => cluster.kill());
-  const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-  // Enough objects to trigger log truncation, so that a stopped member needs a snapshot.
-  const client = objectsOf(25_000);
-  const restart = async (member: ClusterMember, build = {}) => {
-    await member.stop();
-    await member.start(build);
-  };
-  async function catchUp(member: ClusterMember, version: number, build = {}): Promise<void> {
-    await member.stop();
-    await client.write([(await cluster.leader()).server!], signal, version);
-    const { length } = member.server!.log();
-    const server = await member.start(build, 60_000);
-    await until("a snapshot is installed", () =>
-      server.log().includes("installed the leader's snapshot", length),
-    );
-    await client.list(server, signal);
-  }
-
-  await catchUp(first, 0);
-  await restart(second);
-  await catchUp(third, 1, release);
-  // Keep at least one member on 0.6.0. Otherwise the feature level rises, which prevents a rollback.
-  await restart(first, release);
-  await restart(third);
-  for (const member of [second, third]) await restart(member, release);
-
-  const hashes = new Set<number>();
-  for (const { server } of cluster.members) {
-    await client.verify(server!, signal);
-    hashes.add((await call(server!, signal, Maintenance.method.hashKV, {})).hash);
-  }
-  expect(hashes.size).toBe(1);
-});

@@ -9,8 +9,8 @@ import { ensureReleased } from "../tools/released";
 import { Server } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
 
-test("a cluster of 0.2.0 becomes managed with a secret under a writer, and then repairs a wiped member", async () => {
-  const release = ensureReleased("0.2.0");
+test("a static cluster of the last release becomes managed with a secret under a writer, and then repairs a wiped member", async () => {
+  const release = ensureReleased();
   const cluster = await newManagedCluster({ size: 3 });
   const launchReleased = (member: ClusterMember): void => {
     const command = [release, ...member.addressFlags(), ...member.clusterFlags("new", cluster.founders)];

@@ -2,10 +2,10 @@
 import { expect, test } from "bun:test";
 import { untilMembersAgree } from "../tools/agreement";
 import { startCluster } from "../tools/cluster";
-import { ensureReleased, recentReleases } from "../tools/released";
+import { ensureReleased } from "../tools/released";
 
-test.each(recentReleases)("a member compares its stored state with a member of %s", async (release) => {
-  const released = { executable: ensureReleased(release) };
+test("a member compares its stored state with a member of the last release", async () => {
+  const released = { executable: ensureReleased() };
   await using held = new AsyncDisposableStack();
   const cluster = await startCluster({ size: 2, firstStart: ({ name }) => (name === "m1" ? released : {}) });
   held.defer(() => cluster.kill());

@@ -8,7 +8,7 @@ import { untilMembersAgree } from "../tools/agreement";
 import { Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
 import { startManagedCluster } from "../tools/managed-cluster";
-import { ensureReleased, lastRelease, releases } from "../tools/released";
+import { ensureReleased, releasedLevel } from "../tools/released";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { untilAnswered } from "../tools/until";
 
@@ -115,12 +115,12 @@ test("a forced recovery cancels a resumed watch, stores the history, and takes e
 });
 
 test("a member of the last release joins a forced member, and gets its revision", async () => {
-  const executable = ensureReleased(lastRelease);
+  const executable = ensureReleased();
   cluster = await startCluster({ size: 2, kind: "keelson", executable });
   const forced = cluster.members[0]!;
   const seen = await put(forced, "kept");
   await cluster.kill();
-  const begin = ["--force-new-cluster", `--hold-feature-level=${releases[lastRelease].featureLevel}`];
+  const begin = ["--force-new-cluster", `--hold-feature-level=${releasedLevel}`];
   await forced.start({ begin, executable: process.env["KEELSON_BINARY"] ?? "" });
   const joiner = await cluster.newMember();
   await joiner.start({ begin: ["--name", joiner.name, "--join", forced.clientUrl] });

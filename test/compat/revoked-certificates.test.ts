@@ -5,6 +5,7 @@ import { cpSync, readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { Cluster, KV, Lease, Watch } from "../../src/proto/gen/etcd/rpc_pb";
+import { issueWithoutGeneration } from "../fixtures/old-certificates";
 import type { ClusterMember } from "../tools/cluster";
 import { GrpcClient, refusal, statusOfReply } from "../tools/grpc-client";
 import { ensureReleased } from "../tools/released";
@@ -37,7 +38,7 @@ async function issue(dir: string, user: string, ...flags: string[]) {
 
 function runReleased(...words: string[]) {
   const connection = [`--cluster-secret-file=${cluster.secretFile}`, `--endpoints=${cluster.endpoints}`];
-  return Bun.spawn([ensureReleased("0.4.0"), ...words, ...connection], { stdout: "ignore", stderr: "ignore" })
+  return Bun.spawn([ensureReleased(), ...words, ...connection], { stdout: "ignore", stderr: "ignore" })
     .exited;
 }
 
@@ -133,19 +134,16 @@ test("every member refuses a revoked certificate, also on open connections and r
 
 test("root's certificates are revoked, also those of 0.4.0, but commands with the secret keep working", async () => {
   const issued = [await issue("root", "root", "--days=2")];
-  for (const days of ["2", "365"]) {
-    expect(
-      await runReleased("credentials", `--dir=${join(folder, days)}`, "--client=root", `--days=${days}`),
-    ).toBe(0);
-    issued.push(filesOf(days, "root"));
+  for (const days of [2, 365]) {
+    issueWithoutGeneration(cluster.secretFile, join(folder, `${days}`), "root", days);
+    issued.push({ ...filesOf(`${days}`, "root"), caFile: issued[0]!.caFile });
   }
   for (const files of issued) expect(await statusesOf(files)).toEqual([200]);
   const output = await cluster.succeeds("ctl user revoke-credentials root");
   expect(output).toContain("Still accepted:\n  The password.");
-  expect(output).toContain("Two-day root certificates that release 0.4.0 issues");
   for (const files of issued) expect(await statusesOf(files)).toEqual([401]);
   await cluster.succeeds("ctl put a 1");
-  await until("a command of 0.4.0 works", async () => (await runReleased("ctl", "put", "a", "2")) === 0);
+  expect(await runReleased("ctl", "put", "a", "2")).toBe(0);
 });
 
 test("a name that cannot be part of a URL is not blamed on the server's release", async () => {

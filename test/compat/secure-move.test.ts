@@ -1,5 +1,6 @@
-/** Moves managed clusters of release 0.3.0 to `--secure`, in the ways that the manual describes. */
+/** Moves managed clusters of the last release to `--secure`, in the ways that the manual describes. */
 import { afterEach, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientCaBundle } from "../../src/base/crypto/secret-ca";
@@ -26,11 +27,11 @@ let cluster: SecureCluster;
 afterEach(() => cluster.kill());
 
 function launchReleased(member: ClusterMember, flags: readonly string[]): void {
-  const command = [ensureReleased("0.3.0"), ...member.addressFlags(), ...quickFlags, ...flags];
+  const command = [ensureReleased(), ...member.addressFlags(), ...quickFlags, ...flags];
   member.server = new Server("keelson", command, member.clientPort, member.dataDir, member.logFile, {});
 }
 
-test("a cluster of 0.3.0 with its own certificates moves by rolling restarts, without downtime", async () => {
+test("a cluster with its own certificates moves by rolling restarts, without downtime", async () => {
   cluster = await newSecureCluster({ size: 3, flags: quickFlags });
   const folder = scratchDir("move");
   const [ca, peerCa] = [new TestCa(folder), new TestCa(folder, "peer-ca")];
@@ -68,13 +69,15 @@ test("a cluster of 0.3.0 with its own certificates moves by rolling restarts, wi
   await writer.expectNothingLost();
 });
 
-test("the systemd settings of 0.3.0 move by the manual's steps, and a password client keeps working", async () => {
+test("systemd settings with a certificate directory move by the manual's steps, and a password client keeps working", async () => {
   cluster = await newSecureCluster({ size: 3 });
   const cwd = scratchDir("move");
   const text = (name: string): string => readFileSync(join(cwd, name), "utf8");
-  let program = [ensureReleased("0.3.0")];
+  let program = [ensureReleased()];
   const run = (words: string) => runToEnd([...program, ...words.split(" ")], { cwd });
   run("init systemd .");
+  // `--secure` rejects this secret, so step 1 applies.
+  writeFileSync(join(cwd, "secrets/cluster-secret"), `${randomBytes(32).toString("base64url")}\n`);
   run(`certs ${cluster.members.map(({ name }) => `${name}=127.0.0.1`).join(" ")}`);
   mkdirSync(join(cwd, "backups"));
   const local = (paths: string) =>
@@ -83,7 +86,8 @@ test("the systemd settings of 0.3.0 move by the manual's steps, and a password c
   const settings = new Map(
     Array.from(text("keelson.env").matchAll(/^(\w+)=(.*)/gm), ([, name, value]) => [name!, value!]),
   );
-  settings.delete("KEELSON_LISTEN_METRICS_URLS");
+  for (const name of ["KEELSON_LISTEN_METRICS_URLS", "KEELSON_SECURE"]) settings.delete(name);
+  settings.set("KEELSON_CERTS_DIR", "/etc/keelson/certs").set("KEELSON_CLIENT_CERT_AUTH", "false");
   const launch = (member: ClusterMember): void => {
     const own = [...settings].map(([name, value]) => [
       name,
@@ -163,7 +167,7 @@ test("the systemd settings of 0.3.0 move by the manual's steps, and a password c
   );
 });
 
-test("a cluster of 0.3.0 without TLS moves with one restart of each member, and gets authentication", async () => {
+test("a cluster without TLS moves with one restart of each member, and gets authentication", async () => {
   cluster = await newSecureCluster({ size: 3, flags: quickFlags });
   const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember];
   for (const member of cluster.members) launchReleased(member, cluster.plainFlags(member));
@@ -172,7 +176,8 @@ test("a cluster of 0.3.0 without TLS moves with one restart of each member, and 
 
   await m1.stop();
   await cluster.launch(m1);
-  await logs(m1, "the peer does not use TLS; start it with --secure");
+  // Its peer URL has changed, so it waits for the others.
+  await logs(m1, "could not confirm its peer URL");
   await until(
     "the others write",
     async () => (await fetch(`${m2.clientUrl}/api/v1/kv/old`, { method: "PUT", body: "x" })).ok,
@@ -189,4 +194,12 @@ test("a cluster of 0.3.0 without TLS moves with one restart of each member, and 
     "all peer URLs are https",
     async () => !(await cluster.succeeds("ctl member list")).includes("http://"),
   );
+});
+
+test("a new member with --secure names the flag that a peer without TLS lacks", async () => {
+  cluster = await newSecureCluster({ size: 2, flags: quickFlags });
+  const [m1, m2] = cluster.members as [ClusterMember, ClusterMember];
+  launchReleased(m2, cluster.plainFlags(m2));
+  await cluster.launch(m1);
+  await logs(m1, "the peer does not use TLS; start it with --secure");
 });

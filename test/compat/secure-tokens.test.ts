@@ -139,8 +139,8 @@ if (isFullLevel)
   });
 
 if (isFullLevel)
-  test("members of 0.4.0 accept the tokens of upgraded ones, which are durable after the upgrade", async () => {
-    const { cluster, member } = await start(3, [], { executable: ensureReleased("0.4.0") });
+  test("members of the last release accept the tokens of upgraded ones, which are durable after the upgrade", async () => {
+    const { cluster, member } = await start(3, [], { executable: ensureReleased() });
     await member.stop();
     await cluster.launch(member);
     await cluster.serving();

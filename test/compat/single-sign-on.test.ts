@@ -1,14 +1,11 @@
-/** Single sign-on together with `--secure`, restores, a migration back to etcd, and an older release. */
+/** Single sign-on together with `--secure`, restores, and a migration back to etcd. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { refusals } from "../../src/base/errors";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
-import { startCluster } from "../tools/cluster";
 import { startEtcdFrom } from "../tools/etcd-restore";
 import { GrpcClient } from "../tools/grpc-client";
 import { TestIssuer } from "../tools/issuer";
-import { ensureReleased } from "../tools/released";
 import { ask, newSecureCluster, type SecureCluster } from "../tools/secure-cluster";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
@@ -119,31 +116,5 @@ test("etcd starts from a snapshot with issuers, and accepts the passwords but no
   } finally {
     client.close();
     await etcd.stop();
-  }
-});
-
-test.each([
-  ["issuers", "0.3.0", {}],
-  ["scopes", "0.4.0", { scopes: ["email"] }],
-] as const)("%s are refused until the last member of %s is upgraded", async (_name, release, settings) => {
-  const options = { size: 2, kind: "keelson" as const, executable: ensureReleased(release) };
-  const mixed = await startCluster(options);
-  const send = () =>
-    fetch(`${mixed.members[0]!.clientUrl}/api/v1/apply`, {
-      method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ setup: { issuers: [{ ...corp, ...settings, rules: [] }] } }),
-    });
-  try {
-    options.executable = process.env["KEELSON_BINARY"] ?? "";
-    const [one, other] = mixed.members;
-    await one!.stop();
-    await one!.start();
-    expect(await (await send()).json()).toMatchObject({ detail: refusals.olderMembers.text });
-    await other!.stop();
-    await other!.start();
-    await until("the issuer is accepted", async () => (await send()).ok);
-  } finally {
-    await mixed.kill();
   }
 });

@@ -1,7 +1,6 @@
 /** Mistakes that would leave two clusters with the same ids, or none. */
 import { afterEach, expect, test } from "bun:test";
 import { cpSync, existsSync, readdirSync, readFileSync, renameSync, rmSync } from "node:fs";
-import { untilMembersAgree } from "../tools/agreement";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import {
   type ManagedCluster,
@@ -16,10 +15,9 @@ import { until, untilAnswered } from "../tools/until";
 let cluster: Cluster;
 afterEach(() => cluster.kill());
 
-/** Starts the named member on 0.6.0, so that the cluster stays at feature level 7, which 0.5.0 supports. */
+/** Starts the named member on the last release, so that the cluster stays at a feature level that it supports. */
 const withOlderMember = (name: string) => ({
-  firstStart: (member: ClusterMember) =>
-    member.name === name ? { executable: ensureReleased("0.6.0") } : {},
+  firstStart: (member: ClusterMember) => (member.name === name ? { executable: ensureReleased() } : {}),
 });
 
 test("the wiped founder of a grown cluster stops, and does not start again", async () => {
@@ -68,18 +66,18 @@ test("--force-new-cluster is refused beside a quorum or a newer log, except on a
   expect((await m1.refused(forced)).log).toContain("would discard writes");
 });
 
-test.each(["this release", "0.5.0"])(
+test.each(["this release", "the last release"])(
   "a copy starts only once its original (%s) has stopped",
   async (name) => {
     cluster = await startCluster({
       size: 2,
       kind: "keelson",
-      ...(name === "0.5.0" && withOlderMember("m2")),
+      ...(name === "the last release" && withOlderMember("m2")),
     });
     const [original, copy] = [cluster.members[0]!, await cluster.newMember()];
     await original.stop();
     cpSync(original.dataDir, copy.dataDir, { recursive: true });
-    await original.start(name === "0.5.0" ? { executable: ensureReleased(name) } : {});
+    await original.start(name === "the last release" ? { executable: ensureReleased() } : {});
     expect((await copy.refused({ begin: [] })).log).toContain(`is already running at ${original.peerUrl}`);
     await (await cluster.etcdctl([original])).ok(["put", "key", "after the first copy"]);
     await original.stop();
@@ -92,7 +90,7 @@ test.each(["this release", "0.5.0"])(
   },
 );
 
-test("a member can move after a member of 0.5.0 has taken its address", async () => {
+test("a member can move after a member of the last release has taken its address", async () => {
   // The two cannot reach each other yet, so the others must keep the leadership.
   cluster = await startCluster({ size: 5, kind: "keelson", ...withOlderMember("m2") });
   const [m1, m2] = cluster.members as [ClusterMember, ClusterMember];
@@ -101,31 +99,9 @@ test("a member can move after a member of 0.5.0 has taken its address", async ()
   await m2.stop();
   renameSync(m1.dataDir, moved.dataDir);
   renameSync(m2.dataDir, m1.dataDir);
-  await m1.start({ begin: ["--name", m2.name], executable: ensureReleased("0.5.0") });
+  await m1.start({ begin: ["--name", m2.name], executable: ensureReleased() });
   await moved.start({ begin: ["--name", m1.name] });
   expect(await listed(moved)).toHaveLength(5);
-});
-
-test("a member that joins a forced one on 0.5.0 refuses the lost times after its upgrade", async () => {
-  cluster = await startCluster({ size: 1, kind: "keelson", ...withOlderMember("m1") });
-  const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
-  await fetch(`${forced.clientUrl}/api/v1/kv/key`, { method: "PUT", body: "old" });
-  await forced.stop();
-  // Times are exact to a second.
-  await Bun.sleep(1_000);
-  const lost = new Date().toISOString();
-  await forced.start({ begin: ["--force-new-cluster"], executable: ensureReleased("0.6.0") });
-  const begin = ["--name", joiner.name, "--join", forced.clientUrl];
-  await joiner.start({ begin, executable: ensureReleased("0.5.0") }, 30_000);
-  await untilAnswered("it votes", async () => (await listed(joiner)).every(({ learner }) => !learner));
-  await untilMembersAgree(
-    () => fetch(`${joiner.clientUrl}/api/v1/overview`),
-    () => cluster.members.map(({ server }) => server!.log()),
-  );
-  await joiner.stop();
-  await joiner.start({ begin }, 30_000);
-  const response = await fetch(`${joiner.clientUrl}/api/v1/kv/key?time=${lost}`);
-  expect(await response.text()).toContain("recovered after that time");
 });
 
 /**

@@ -1,18 +1,21 @@
 /**
- * A rolling upgrade with managed mode, TLS, users, encryption, compression, a quota and encrypted backups. If the release's
- * feature level can be held, the cluster is first upgraded with a hold, and rolled back.
+ * A rolling upgrade from the last release with a hold, the return to that release, and the final upgrade. The cluster has
+ * managed mode, `--secure`, encryption, compression, encrypted backups, a standby, and all of `upgrade-features.ts`.
  */
 import { expect, test } from "bun:test";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { heldLevelMin, managedModeLevel, newestLevel } from "../../src/base/feature-level";
+import { newestLevel } from "../../src/base/feature-level";
 import type { OverviewJson } from "../../src/rest/operations/overview";
 import { untilMembersAgree } from "../tools/agreement";
 import { reasonsBesidesSlowness } from "../tools/conditions";
+import { TestIssuer } from "../tools/issuer";
 import { manualBlock } from "../tools/manual";
-import { ensureReleased, releases, testedReleases } from "../tools/released";
-import { freePorts, keelsonCommand, scratchDir, Server } from "../tools/server";
+import { ensureReleased, lastRelease, releasedLevel } from "../tools/released";
+import { freePorts, keelsonCommand, scratchDir, Server, startKeelson } from "../tools/server";
 import { until, untilAnswered } from "../tools/until";
+import { untilCaughtUp } from "./standby/support";
+import { Features, type Send } from "./upgrade-features";
 
 let folder: string;
 const at = (name: string): string => join(folder, name);
@@ -21,6 +24,7 @@ const ports = await freePorts(2 * names.length);
 const urls = names.map((_, position) => `https://127.0.0.1:${ports[position]}`);
 const peerUrls = names.map((_, position) => `https://127.0.0.1:${ports[names.length + position]}`);
 const servers: Server[] = [];
+let standby: Server | undefined;
 const value = (key: string): string => `the value of ${key}; `.repeat(60);
 
 async function run(
@@ -53,7 +57,12 @@ function launch(program: readonly string[], position: number, env = {}): void {
     `--listen-peer-urls=${peerUrls[position]}`,
     `--listen-client-urls=${urls[position]}`,
     `--cluster-secret-file=${at("secret")}`,
+    "--secure",
     `--certs-dir=${at("certs")}`,
+    `--admin-token-file=${at("admin.token")}`,
+    "--leader-priority=m3=10",
+    // Most requests of this test are not retried, so a busy machine must not cause elections.
+    "--election-timeout=3000",
     `--encryption-key-file=${at("master.key")}`,
     `--apply-file=${at("setup.yaml")}`,
     "--bcrypt-cost=4",
@@ -73,20 +82,56 @@ function request(user: string, position: number, path: string, init: RequestInit
   });
 }
 
+const sendTo =
+  (position: number): Send =>
+  (line, { body, headers } = {}) => {
+    const [path, method = "GET"] = line.split(" ").toReversed() as [string, string?];
+    return request("root", position, path.startsWith("/v3/") ? path : `/api/v1${path}`, {
+      method,
+      headers: { ...(typeof body !== "string" && { "content-type": "application/json" }), ...headers },
+      body: typeof body === "object" ? JSON.stringify(body) : (body ?? null),
+    });
+  };
+
+/** Starts the standby, or replaces its executable. */
+async function startStandby(options: { executable?: string; env?: Record<string, string> }): Promise<void> {
+  await standby?.stop();
+  const flags = [
+    `--standby-of=${urls.join()}`,
+    `--standby-cacert=${at("certs/ca.crt")}`,
+    `--standby-cert=${at("certs/root.crt")}`,
+    `--standby-key=${at("certs/root.key")}`,
+    `--admin-token-file=${at("admin.token")}`,
+  ];
+  standby = await startKeelson({ ...options, flags, dataDir: at("standby"), readyWhen: "serving" });
+}
+
+const asAdmin = () => ({
+  headers: { authorization: `Bearer ${readFileSync(at("admin.token"), "utf8").trim()}` },
+});
+
+async function expectOnStandby(keys: readonly string[]): Promise<void> {
+  await untilCaughtUp(standby!);
+  const url = `${standby!.url}/api/v1/keys?prefix=web/&keysOnly=true&limit=10000`;
+  const response = await fetch(url, asAdmin());
+  const copied = await response.text();
+  expect(response.status, copied).toBe(200);
+  expect(keys.filter((key) => !copied.includes(`"${key}"`))).toEqual([]);
+}
+
 function untilInSync(position: number): Promise<void> {
   const isInSync = async () => (await request("root", position, "/readyz/in_sync")).ok;
   return untilAnswered(`${names[position]} is in sync`, () => Bun.sleep(100).then(isInSync), 90_000);
 }
 
-async function prepare(release: readonly string[]): Promise<void> {
+async function prepare(release: readonly string[], provider: TestIssuer): Promise<void> {
   folder = scratchDir("upgrade");
   mkdirSync(at("backups"));
   await succeed(
     release,
     `certs ${names.map((name) => `${name}=127.0.0.1`).join(" ")} --client root --client web`,
   );
-  await succeed(release, "keygen secret");
-  await succeed(release, "keygen master.key");
+  for (const file of ["secret", "master.key", "admin.token"]) await succeed(release, `keygen ${file}`);
   const [recipient] = /age1\w+/.exec(await succeed(release, "keygen --age identity.txt"))!;
   const setup = {
     authentication: true,
@@ -95,8 +140,14 @@ async function prepare(release: readonly string[]): Promise<void> {
       { name: "root", noPassword: true },
       { name: "web", noPassword: true, roles: ["web"] },
     ],
+    issuers: [
+      { name: "corp", url: provider.url, audience: "keelson", rules: [{ subject: "alice", user: "web" }] },
+    ],
     protectedPrefixes: ["web/"],
-    quotas: [{ prefix: "web/small/", bytes: 100 }],
+    quotas: [
+      { prefix: "web/small/", bytes: 100 },
+      { user: "web", requestsPerSecond: 1_000, leases: 10, weight: 2 },
+    ],
     backup: { schedule: "@daily", to: [at("backups")], logInterval: "1s", recipients: [recipient] },
   };
   writeFileSync(at("setup.yaml"), JSON.stringify(setup));
@@ -123,7 +174,10 @@ async function expectHealthyOrSlow(program: readonly string[], warnings: string[
   );
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
-  const reasons = reasonsBesidesSlowness(verdict);
+  // The check of revoked credentials causes such rejections.
+  const reasons = reasonsBesidesSlowness(verdict).filter(
+    (one) => !one.includes("rejected: invalid password or token"),
+  );
   expect({ kind: verdict.kind, code, reasons, endpointProblems }, verdict.sentence).toEqual({
     ...(verdict.kind === "slow" ? { kind: "slow", code: 1 } : { kind: "healthy", code: 0 }),
     reasons: warnings.map((text) => expect.stringContaining(text)),
@@ -138,6 +192,17 @@ function holding(level: number): Record<string, string> {
 
 const overview = async () => (await (await request("root", 0, "/api/v1/overview")).json()) as OverviewJson;
 
+/** Its priority would make m3 the leader too, but only after 10 s, in the middle of a stage. */
+function makeThirdLead(): Promise<void> {
+  const leads = async () => {
+    const response = await request("root", 2, "/api/v1/status");
+    const { memberId, leader } = (await response.json()) as Record<string, string>;
+    if (!response.ok) return false;
+    return leader === memberId || (await sendTo(2)(`POST /members/${memberId}/lead`, { body: {} })).ok;
+  };
+  return untilAnswered("m3 leads", leads, 90_000);
+}
+
 async function expectInBackups(
   program: readonly string[],
   file: string,
@@ -149,15 +214,13 @@ async function expectInBackups(
   expect(keys.filter((key) => !restored.includes(`"${key}"`))).toEqual([]);
 }
 
-const withTheseFeatures = testedReleases.filter(
-  (version) => releases[version].featureLevel >= managedModeLevel,
-);
-
-test.each(withTheseFeatures)(
+test.each([lastRelease])(
   "a cluster of %s with every feature upgrades under a writer, and its backups span the upgrade",
-  async (version) => {
-    const [release, own] = [[ensureReleased(version)], keelsonCommand()];
-    await prepare(release);
+  async () => {
+    const [release, own] = [[ensureReleased()], keelsonCommand()];
+    const provider = new TestIssuer();
+    await prepare(release, provider);
+    const features = new Features(names.map((_, position) => sendTo(position)));
     const acknowledged: string[] = [];
     const writing = new AbortController();
     const write = async (): Promise<void> => {
@@ -173,10 +236,24 @@ test.each(withTheseFeatures)(
     };
     const moreWrites = (count = acknowledged.length + 5) =>
       until("writes succeed", () => acknowledged.length >= count);
+    const useFeatures = async (name: string, program: readonly string[]): Promise<void> => {
+      await makeThirdLead();
+      await features.use({
+        name,
+        command: (words) => succeed(program, words),
+        providerToken: provider.token(),
+      });
+      expect((await request("web", 0, "/api/v1/users", asAdmin())).status).toBe(200);
+      await expectOnStandby([...acknowledged]);
+    };
     try {
       for (const position of names.keys()) launch(release, position);
       for (const position of names.keys()) await untilInSync(position);
+      // The members keep the previous state until this build confirms the restore.
+      await succeed(release, "snapshot save empty.db");
+      await succeed(release, "restore --file empty.db --yes");
       await succeed(release, "backup now");
+      await startStandby({ executable: ensureReleased() });
       const writer = write();
       await moreWrites();
       const rollback = JSON.stringify({ key: acknowledged[0], value: "temporary", seconds: 3_600 });
@@ -188,50 +265,69 @@ test.each(withTheseFeatures)(
       });
       expect(pending.status).toBe(201);
 
-      const replaceAll = async (program: readonly string[], env = {}): Promise<void> => {
-        for (const [position, name] of names.entries()) {
-          const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
-          await until(`it is safe to stop ${name}`, isSafe);
-          await servers[position]!.stop();
-          launch(program, position, env);
-          await untilInSync(position);
-          await moreWrites();
-        }
+      await useFeatures("released", release);
+
+      const replace = async (
+        position: number,
+        program: readonly string[],
+        env = {},
+        isWiped = false,
+      ): Promise<void> => {
+        const name = names[position]!;
+        const isSafe = async () => (await run(own, `status --safe-to-stop ${name}`)).code === 0;
+        await until(`it is safe to stop ${name}`, isSafe);
+        await servers[position]!.stop();
+        if (isWiped) rmSync(at(name), { recursive: true });
+        launch(program, position, env);
+        await untilInSync(position);
+        await moreWrites();
       };
       const untilAgreed = () =>
         untilMembersAgree(
           () => request("root", 0, "/api/v1/overview"),
           () => servers.map((server) => server.log()),
         );
-      const { featureLevel } = releases[version];
-      if (featureLevel >= heldLevelMin) {
-        await replaceAll(own, holding(featureLevel));
-        // This stores the records of the setup file in the form of this build.
-        writeFileSync(at("more.yaml"), JSON.stringify({ quotas: [{ prefix: "web/held/", bytes: 100 }] }));
-        await succeed(own, "apply -f more.yaml");
-        await succeed(own, "backup now");
-        await succeed(own, "snapshot save held.db");
-        await moreWrites();
-        const written = [...acknowledged];
-        await untilAgreed();
-        const holdWarnings = [
-          `m1, m2 and m3: Holding the feature level at ${featureLevel}. Waiting:`,
-          "restart each member without KEELSON_HOLD_FEATURE_LEVEL",
-        ];
-        await expectHealthyOrSlow(own, featureLevel < newestLevel ? holdWarnings : []);
+      const held = holding(releasedLevel);
+      // The leader is the last to change its build, in both directions.
+      await replace(0, own, held);
+      await useFeatures("upgrading", own);
+      for (const position of [1, 2]) await replace(position, own, held);
+      await startStandby({ env: held });
+      await useFeatures("held", own);
+      await features.maintain();
+      // The release must be able to read what an apply by this build stores.
+      writeFileSync(at("more.yaml"), JSON.stringify({ quotas: [{ prefix: "web/held/", bytes: 100 }] }));
+      await succeed(own, "apply -f more.yaml");
+      await succeed(own, "backup now");
+      await succeed(own, "snapshot save held.db");
+      await moreWrites();
+      const written = [...acknowledged];
+      await untilAgreed();
+      const holdWarnings = [
+        `m1, m2 and m3: Holding the feature level at ${releasedLevel}. Waiting:`,
+        "restart each member without KEELSON_HOLD_FEATURE_LEVEL",
+      ];
+      await expectHealthyOrSlow(own, releasedLevel < newestLevel ? holdWarnings : []);
 
-        await replaceAll(release, holding(featureLevel));
-        expect((await overview()).featureLevel).toBe(featureLevel);
-        await untilAgreed();
-        await expectHealthyOrSlow(release);
-        await expectInBackups(release, "rolled-back.db", written);
-        await succeed(release, "snapshot restore held.db --data-dir held");
-      }
+      await startStandby({ executable: ensureReleased(), env: held });
+      await replace(0, release, held);
+      // The release must also load a snapshot from this build.
+      await replace(1, release, held, true);
+      await useFeatures("returning", release);
+      await replace(2, release, held);
+      await useFeatures("returned", release);
+      expect((await overview()).featureLevel).toBe(releasedLevel);
+      await untilAgreed();
+      await expectHealthyOrSlow(release);
+      await expectInBackups(release, "rolled-back.db", written);
+      await succeed(release, "snapshot restore held.db --data-dir held");
 
-      await replaceAll(own);
-      const raised = `"featureLevel":${newestLevel},"msg":"all members know a newer feature level`;
-      if (featureLevel < newestLevel)
+      for (const position of names.keys()) await replace(position, own);
+      await startStandby({});
+      const raised = `"featureLevel":${newestLevel},"msg":"raised the feature level`;
+      if (releasedLevel < newestLevel)
         await until("the level is raised", () => servers.every((server) => server.log().includes(raised)));
+      await useFeatures("finished", own);
       await succeed(own, `rollback now ${acknowledged[0]}`);
       await moreWrites();
       await untilAgreed();
@@ -245,7 +341,7 @@ test.each(withTheseFeatures)(
 
       const expected = Object.fromEntries(acknowledged.map((key) => [key, value(key)]));
       for (const position of names.keys()) {
-        const response = await request("web", position, "/api/v1/keys?prefix=web/&limit=1000");
+        const response = await request("web", position, "/api/v1/keys?prefix=web/&limit=10000");
         const { keys } = (await response.json()) as { keys: { key: string; value: string }[] };
         expect(Object.fromEntries(keys.map(({ key, value: stored }) => [key, stored]))).toMatchObject(
           expected,
@@ -263,7 +359,8 @@ test.each(withTheseFeatures)(
       await expectInBackups(own, "restored.db", acknowledged);
     } finally {
       writing.abort();
-      await Promise.all(servers.map((server) => server.kill()));
+      provider.stop();
+      await Promise.all([...servers, standby].map((server) => server?.kill()));
     }
   },
 );

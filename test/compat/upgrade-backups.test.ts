@@ -3,9 +3,10 @@ import { expect, test } from "bun:test";
 import { cpSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { backupStatus, put, seriesIn, setSchedule, untilBackedUp } from "../tools/backups";
+import { untilCondition } from "../tools/conditions";
 import { startManagedCluster } from "../tools/managed-cluster";
 import { commandOn, makeLeader } from "../tools/member-guard";
-import { ensureReleased, lastRelease } from "../tools/released";
+import { ensureReleased } from "../tools/released";
 import { scratchDir } from "../tools/server";
 
 test.each(["flags", "a setup file"])(
@@ -16,7 +17,7 @@ test.each(["flags", "a setup file"])(
     writeFileSync(file, JSON.stringify({ backup: { schedule: "hourly", to: [backups] } }));
     const flags =
       source === "flags" ? ["--backup-schedule=hourly", `--backup-to=${backups}`] : [`--apply-file=${file}`];
-    const cluster = await startManagedCluster({ size: 3, flags, executable: ensureReleased(lastRelease) });
+    const cluster = await startManagedCluster({ size: 3, flags, executable: ensureReleased() });
     try {
       const { members } = cluster;
       const { clientUrl } = members[0]!;
@@ -44,9 +45,17 @@ test.each(["flags", "a setup file"])(
         }
         expect((await backupStatus(clientUrl)).schedule).toEqual(edited);
       }
+      const [condition, noun] =
+        source === "flags" ? ["backup-flags", "backup flags"] : ["setup-file", "setup file"];
+      await untilCondition(
+        clientUrl,
+        condition,
+        `differs from the ${noun}: the backup schedule.`,
+        {},
+        30_000,
+      );
+      expect((await backupStatus(clientUrl)).schedule).toEqual(edited);
       expect(seriesIn(backups)).toEqual(series);
-      const { output } = await commandOn(members[0]!, "doctor");
-      expect(output).not.toMatch(/setup file .*(?:not been applied|wait)|flags have not replaced/);
     } finally {
       await cluster.kill();
     }

@@ -1,17 +1,17 @@
-/** `--hold-feature-level` in a static cluster with members of 0.7.0. `upgrade-all-features.test.ts` covers managed mode. */
+/** `--hold-feature-level` without managed mode, which `upgrade-all-features.test.ts` covers. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { newestLevel } from "../../src/base/feature-level";
 import { type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
-import { ensureReleased } from "../tools/released";
+import { ensureReleased, releasedLevel } from "../tools/released";
 import { keelsonCommand, scratchDir, type Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
 import { Stage } from "./migration/support";
 import { contentsOf, expectInSync, overviewOf, putMany } from "./standby/support";
 
-const holding = (level: number) => ({ env: { KEELSON_HOLD_FEATURE_LEVEL: String(level) } });
-const released = () => ({ executable: ensureReleased("0.7.0") });
+const holding = { env: { KEELSON_HOLD_FEATURE_LEVEL: String(releasedLevel) } };
+const released = () => ({ executable: ensureReleased() });
 
 function untilCondition(server: Server, text: string): Promise<void> {
   return until(`the status says "${text}"`, async () =>
@@ -26,32 +26,37 @@ async function lead(member: ClusterMember): Promise<void> {
   runToEnd([...keelsonCommand(), "ctl", "move-leader", id, `--endpoints=${member.cluster.endpoints}`]);
 }
 
-test("a leader of 0.7.0 obeys a hold, and accepts a new member whose hold comes too late", async () => {
+test("an upgraded leader obeys a follower's hold, and accepts a new member whose hold comes too late", async () => {
   await using stack = new AsyncDisposableStack();
   const cluster = await startCluster({
     size: 2,
     kind: "keelson",
-    firstStart: ({ name }) => (name === "m1" ? released() : holding(7)),
+    firstStart: ({ name }) => (name === "m1" ? released() : holding),
   });
   stack.defer(() => cluster.kill());
-  const [old, holder] = [cluster.members[0]!, cluster.members[1]!];
-  const level = async () => (await overviewOf(old.server!)).featureLevel;
-  if ((await cluster.leader()) !== old) await lead(old);
-  await untilCondition(old.server!, "Holding the feature level at 7");
+  const [leader, holder] = [cluster.members[0]!, cluster.members[1]!];
+  const level = async () => (await overviewOf(leader.server!)).featureLevel;
+  await leader.stop();
+  await leader.start();
+  if ((await cluster.leader()) !== leader) await lead(leader);
+  await untilCondition(leader.server!, `Holding the feature level at ${releasedLevel}`);
   // The leader checks the level every second.
   await Bun.sleep(2_500);
-  expect(await level()).toBe(7);
+  expect(await level()).toBe(releasedLevel);
 
   await holder.stop();
   await holder.start();
-  await until("the level rises", async () => (await level()) === 8);
-  if ((await cluster.leader()) !== old) await lead(old);
+  await until("the level rises", async () => (await level()) === newestLevel);
+  if ((await cluster.leader()) !== leader) await lead(leader);
   const joiner = await cluster.newMember();
-  await joiner.start({ begin: ["--name", joiner.name, "--join", old.clientUrl], ...holding(7) }, 60_000);
-  await untilCondition(old.server!, "a rollback to a release of level 7 is no longer possible");
+  await joiner.start({ begin: ["--name", joiner.name, "--join", leader.clientUrl], ...holding }, 60_000);
+  await untilCondition(
+    leader.server!,
+    `a rollback to a release of level ${releasedLevel} is no longer possible`,
+  );
 });
 
-test("a standby and its source return to 0.7.0 after a held upgrade, and then finish it", async () => {
+test("a standby and its source return to the last release after a held upgrade, and then finish it", async () => {
   await using stage = new Stage();
   const backups = join(scratchDir("hold"), "backups");
   const servers: { source?: Server; standby?: Server } = {};
@@ -72,12 +77,9 @@ test("a standby and its source return to 0.7.0 after a held upgrade, and then fi
   };
 
   await runWith("before", released());
-  const held = await runWith("held", holding(8));
-  await untilCondition(
-    held.source,
-    "Waiting: detection of old copies of a member's disk; replacing the whole store",
-  );
-  // 0.7.0 does not know this part of the standby's record.
+  const held = await runWith("held", holding);
+  await untilCondition(held.source, "Waiting: replacing the whole store");
+  // The release must be able to read this part of the standby's record.
   await until("the standby has a report on its source", async () =>
     (await overviewOf(held.standby)).conditions!.some(
       ({ name, state }) => name === "standby-source" && state !== "not-checked",
@@ -90,8 +92,8 @@ test("a standby and its source return to 0.7.0 after a held upgrade, and then fi
   expect((await contentsOf(stage.client(recovered.url))).kvs).toEqual(kvs);
   await recovered.stop();
 
-  const back = await runWith("back", { ...released(), ...holding(8) });
-  expect(back.source.log()).toContain("ignoring unknown environment variable KEELSON_HOLD_FEATURE_LEVEL");
+  const back = await runWith("back", { ...released(), ...holding });
+  expect((await overviewOf(back.source)).featureLevel).toBe(releasedLevel);
   expect((await contentsOf(stage.client(back.source.url))).kvs).toEqual(expect.arrayContaining(kvs));
 
   for (const server of Object.values(await runWith("finished", {})))

@@ -1,20 +1,17 @@
-/** From each earlier release to this build without a pause: one member after the other, under load. */
+/** From the last release to this build without a pause: one member after the other, under load. */
 import { beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { refusals } from "../../src/base/errors";
-import { newestLevel, usersLevel } from "../../src/base/feature-level";
-import { Auth } from "../../src/proto/gen/etcd/rpc_pb";
+import { newestLevel } from "../../src/base/feature-level";
 import { slowestWrite } from "../faults/hard-day";
 import { writeReport } from "../faults/report";
 import { type Scenario, ScenarioRun } from "../faults/scenario-run";
 import { untilMembersAgree } from "../tools/agreement";
 import type { ClusterMember } from "../tools/cluster";
 import { buildExecutable } from "../tools/executable";
-import { GrpcClient, statusOfReply } from "../tools/grpc-client";
 import { repositoryDir, runToEnd } from "../tools/install";
 import { startKeelson } from "../tools/server";
-import { ensureReleased, type Release, releases, testedReleases } from "../tools/released";
+import { ensureReleased, lastRelease, releasedLevel } from "../tools/released";
 import { until } from "../tools/until";
 
 /** Longer than by default: what waits for processors of a busy machine is not what is measured here. */
@@ -24,9 +21,8 @@ const heldMsMax = 2 * electionTimeoutMs;
 
 const builds = { release: "", own: process.env["KEELSON_BINARY"] ?? "" };
 
-let releaseLevel = 0;
-
 beforeAll(() => {
+  builds.release = ensureReleased();
   builds.own ||= buildExecutable();
 });
 
@@ -35,10 +31,10 @@ function startWith(build: keyof typeof builds): void {
   process.env["KEELSON_BINARY"] = builds[build];
 }
 
-/** The endpoints that step 3 of the manual's procedure waits for: since 0.3.0, and before it. */
-function readinessPaths(): string[] {
+/** The endpoint that step 3 of the manual's procedure waits for. */
+function readinessPath(): string {
   const manual = readFileSync(join(repositoryDir, "web/docs/upgrades.md"), "utf8");
-  return [.../^3\. Wait .*/m.exec(manual)![0].matchAll(/`(\/\S+)`/g)].map(([, path]) => path!);
+  return /^3\. Wait .*?`(\/\S+)`/m.exec(manual)![1]!;
 }
 
 /** Steps 2 and 3 of the manual's procedure. */
@@ -47,9 +43,7 @@ async function replace(run: ScenarioRun, member: ClusterMember, build: keyof typ
   startWith(build);
   run.event(`${member.name} starts with ${build}`);
   await run.start(member, { begin: [] });
-  const path = readinessPaths().at(
-    build === "release" && releaseLevel < releases["0.3.0"].featureLevel ? -1 : 0,
-  );
+  const path = readinessPath();
   await until(`${member.name} answers ${path}`, async () => (await fetch(member.clientUrl + path)).ok);
   await run.sleep(1);
 }
@@ -63,18 +57,9 @@ function untilSafeToStop(run: ScenarioRun, { name }: ClusterMember): Promise<voi
   });
 }
 
-/** The others could not follow a change of users. */
-async function knowsNoUsersYet(run: ScenarioRun, member: ClusterMember): Promise<void> {
-  const client = new GrpcClient(member.clientUrl);
-  const reply = await client.unary(Auth.method.userAdd, { name: "a", options: { noPassword: true } });
-  client.close();
-  const { text } = statusOfReply(reply);
-  run.require(text === refusals.noUsers.text, `a user was added in a mixed cluster: "${text}"`);
-}
-
 /** Once all are upgraded, the release refuses a member's data directory, and does no harm. */
 async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promise<void> {
-  const upgraded = new RegExp(`"featureLevel":${newestLevel},"msg":"all members know a newer feature level`);
+  const upgraded = new RegExp(`"featureLevel":${newestLevel},"msg":"raised the feature level`);
   while (!upgraded.test(member.server!.log())) await run.sleep(0.1);
   await run.stop(member);
   startWith("release");
@@ -89,7 +74,7 @@ async function refusedFromNowOn(run: ScenarioRun, member: ClusterMember): Promis
   await run.start(member, { begin: [] });
 }
 
-const upgradeFrom = (release: Release): Scenario => ({
+const upgrade: Scenario = {
   name: "upgrade",
   title: "three members upgrade from the release one at a time, with a complete rollback in between",
   flags: [`--election-timeout=${electionTimeoutMs}`, "--heartbeat-interval=300"],
@@ -99,7 +84,6 @@ const upgradeFrom = (release: Release): Scenario => ({
     const [first, second] = await run.followers();
     const replacing = (async () => {
       await replace(run, first!, "own");
-      if (releases[release].featureLevel < usersLevel) await knowsNoUsersYet(run, first!);
       const next = async (member: ClusterMember, build: keyof typeof builds): Promise<void> => {
         await untilSafeToStop(run, member);
         await replace(run, member, build);
@@ -114,7 +98,7 @@ const upgradeFrom = (release: Release): Scenario => ({
     })();
     const worst = await slowestWrite(run, run.members, replacing);
     // If the feature level is unchanged, a member can still be downgraded.
-    if (releaseLevel === newestLevel) await replace(run, first!, "release");
+    if (releasedLevel >= newestLevel) await replace(run, first!, "release");
     else await refusedFromNowOn(run, first!);
     await untilMembersAgree(
       () => fetch(`${leader.clientUrl}/api/v1/overview`),
@@ -123,15 +107,13 @@ const upgradeFrom = (release: Release): Scenario => ({
     run.note(`the slowest write took ${worst.toFixed(0)} ms`);
     run.require(worst <= heldMsMax, `writes were held up for ${worst.toFixed(0)} ms`);
   },
-});
+};
 
-test.each(testedReleases)(
+test.each([lastRelease])(
   "a rolling upgrade from %s loses nothing and stalls no client for longer than an election",
-  async (release) => {
-    builds.release = ensureReleased(release);
-    releaseLevel = releases[release].featureLevel;
+  async () => {
     startWith("release");
-    const run = new ScenarioRun(upgradeFrom(release), { subject: "keelson", seed: 1, seconds: 1 });
+    const run = new ScenarioRun(upgrade, { subject: "keelson", seed: 1, seconds: 1 });
     const result = await run.run();
     const { problems, counts } = result.judgement;
     console.log(
@@ -143,14 +125,13 @@ test.each(testedReleases)(
   },
 );
 
+// Until the database commits, the new feature level is only in the Raft log, and the release fails while replaying it.
 test.each([
-  { when: "after", batchInterval: "10ms", advice: /start the newer/ },
-  // Until the database commits, the new feature level is only in the Raft log. An older release then fails while
-  // replaying the log, for which 0.1.0 has a different error message.
-  { when: "before", batchInterval: "1h", advice: /start the newer|newer keelson; start that version/ },
+  { when: "after", batchInterval: "10ms" },
+  { when: "before", batchInterval: "1h" },
 ])(
-  "every release with a lower feature level refuses a directory with users (killed $when the commit)",
-  async ({ when, batchInterval, advice }) => {
+  "the last release refuses a directory of a newer feature level (killed $when the commit)",
+  async ({ when, batchInterval }) => {
     startWith("own");
     const server = await startKeelson({ flags: [`--backend-batch-interval=${batchInterval}`] });
     const ctl = (words: string) =>
@@ -161,10 +142,9 @@ test.each([
     ctl("auth enable");
     if (when === "after") await until("the database commits", async () => (await commits()) > earlierCommits);
     await server.kill();
-    for (const release of Object.keys(releases) as Release[]) {
-      if (releases[release].featureLevel >= newestLevel) continue;
-      const started = startKeelson({ executable: ensureReleased(release), dataDir: server.dataDir });
-      await expect(started).rejects.toThrow(advice);
+    if (releasedLevel < newestLevel) {
+      const started = startKeelson({ executable: builds.release, dataDir: server.dataDir });
+      await expect(started).rejects.toThrow("start the newer");
     }
     const again = await startKeelson({ dataDir: server.dataDir });
     const answer = await fetch(`${again.url}/api/v1/kv/k`, {

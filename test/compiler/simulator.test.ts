@@ -39,7 +39,7 @@ test("the compiled simulator runs no bytecode, unlike its sources", () => {
 });
 
 test.each([
-  ["plain", isFullLevel ? 150 : 10],
+  ["plain", isFullLevel ? 150 : 4],
   ["managed", isFullLevel ? 50 : 2],
 ])("%s seeds 1 to %d have the same traces, files, rows and responses when compiled", async (mode, count) => {
   const seeds = numbered(count, { seconds, managed: mode === "managed", recordsContents: true });

@@ -2,10 +2,11 @@
  * A few seeds of the differential test; `bun test/differential/run.ts --seeds 20 --requests 10000` is the full run.
  */
 import { expect, test } from "bun:test";
+import { isFullLevel } from "../tools/level";
 import { knownDifferences } from "./known-differences";
 import { runSeeds } from "./run";
 
-const seeds = Number(process.env["KEELSON_DIFFERENTIAL_SEEDS"] ?? "6");
+const seeds = Number(process.env["KEELSON_DIFFERENTIAL_SEEDS"] ?? (isFullLevel ? 6 : 3));
 const requests = Number(process.env["KEELSON_DIFFERENTIAL_REQUESTS"] ?? "2500");
 const calibrating = process.env["KEELSON_TEST_SUBJECT"] === "etcd";
 

@@ -1,175 +1,190 @@
-/** The backup flags of one member must not weaken the backups of a cluster whose other members have other flags. */
+/** The backup flags follow the three rules of the setup file (`src/service/setup/README.md`). */
 import { afterEach, expect, test } from "bun:test";
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
-import { backupStatus, setSchedule, untilBackedUp } from "../tools/backups";
-import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
+import { backupStatus, seriesIn, untilBackedUp } from "../tools/backups";
+import { type Cluster, type ClusterMember, startCluster, type StartOptions } from "../tools/cluster";
 import { untilCondition } from "../tools/conditions";
-import { commandOn } from "../tools/member-guard";
+import { commandOn, makeLeader } from "../tools/member-guard";
+import { ensureReleased, releasedLevel } from "../tools/released";
 import { scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 
 const off = "--backup-schedule=off";
+const bothDiffer = "differs from the backup flags: the backup schedule and the backup recipients.";
 let cluster: Cluster;
 afterEach(() => cluster.kill());
 
 const members = () => cluster.members as [ClusterMember, ClusterMember, ClusterMember];
-const storedAt = async ({ clientUrl }: ClusterMember) =>
-  (await (await fetch(`${clientUrl}/api/v1/backups/status`)).json()) as {
-    schedule?: { to: string[] };
-    recipients?: string[];
+
+async function storedAt({ clientUrl }: ClusterMember) {
+  const { schedule, recipients = [] } = (await (
+    await fetch(`${clientUrl}/api/v1/backups/status`)
+  ).json()) as { schedule?: { to: string[] }; recipients?: string[] };
+  return { to: schedule?.to.join(), recipient: recipients.join() };
+}
+
+/** A destination and a recipient, which either flags or a command can set. */
+function newSettings() {
+  const [to, { recipient }] = [join(scratchDir("backup-flags"), "backups"), generateIdentity()];
+  const scheduleFlags = ["--backup-schedule=daily", `--backup-to=${to}`];
+  const recipientFlag = `--backup-recipient=${recipient}`;
+  const stored = { to, recipient };
+  return {
+    stored,
+    scheduleFlags,
+    recipientFlag,
+    flags: [...scheduleFlags, recipientFlag],
+    async setOn(member: ClusterMember) {
+      const command = `backup schedule set --when daily --to ${to} --recipient ${recipient}`;
+      expect(await commandOn(member, command)).toMatchObject({ code: 0 });
+    },
+    untilStoredAt: (member: ClusterMember) =>
+      until("the settings are stored", async () => Bun.deepEquals(await storedAt(member), stored)),
   };
+}
+
+async function startBackedUp(size: number, options: StartOptions): Promise<void> {
+  cluster = await startCluster({ size, firstStart: () => options });
+  await untilBackedUp(members()[0].clientUrl);
+}
 
 async function restart(member: ClusterMember, ...flags: string[]): Promise<void> {
   await member.stop();
   await member.start({ flags });
 }
 
-async function startBackedUp(...flags: string[]): Promise<string> {
-  const folder = join(scratchDir("backup-flags"), "backups");
-  cluster = await startCluster({ size: 3, firstStart: () => ({ flags }) });
-  const url = members()[0].clientUrl;
-  await until(
-    "the schedule is set",
-    async () => (await setSchedule(url, { when: "daily", to: [folder] })).ok,
-  );
-  await untilBackedUp(url);
-  return folder;
-}
-
-/** The condition appears once a member has compared its flags with those of the others. */
 const untilWarned = (text: string) =>
   untilCondition(members()[0].clientUrl, "backup-flags", text, {}, 20_000);
 
-test("off on one member keeps the schedule, and off on all voters removes it", async () => {
-  const folder = await startBackedUp();
-  const [first, second, third] = members();
-  await restart(third, off);
-  await untilWarned("off stops backups on this member only, because 2 voting members (m1, m2)");
-  expect((await commandOn(first, "status")).output).toContain("--backup-schedule off");
-  await restart(second, off);
-  await untilWarned("1 voting member (m1)");
-  expect((await backupStatus(first.clientUrl)).schedule).toBeDefined();
-  await restart(first, off);
-  await until("the schedule is removed", async () => !(await backupStatus(first.clientUrl)).schedule);
+const timesApplied = (): number =>
+  cluster.members.flatMap(({ server }) => server!.log().match(/"applied the backup flags"/g) ?? []).length;
 
-  await restart(third, "--backup-schedule=daily", `--backup-to=${folder}`);
-  await untilWarned("have not replaced the schedule");
-  expect((await storedAt(first)).schedule).toBeUndefined();
-});
-
-test("a leader with off writes nothing and says so, until it can hand over to a member without the flag", async () => {
-  const folder = await startBackedUp();
-  const [first, second, third] = members();
-  await restart(second, off);
-  await restart(third, off);
-  await first.stop();
-  await cluster.leader();
-  const files = readdirSync(folder);
-  const reason = "the leader was started with --backup-schedule off";
-  expect(await commandOn(second, "backup now")).toEqual({ code: 1, output: expect.stringContaining(reason) });
-  for (const member of [second, third]) {
-    expect(await commandOn(member, "backup status")).toEqual({
-      code: 1,
-      output: expect.stringContaining(reason),
-    });
-    await untilCondition(member.clientUrl, "backup", "are failing");
-  }
-  expect(readdirSync(folder)).toEqual(files);
-
-  await first.start();
-  await until("m1 is the leader", async () => (await cluster.leader()) === first);
-  await until("backups work", async () => (await commandOn(second, "backup now")).code === 0);
-  expect((await commandOn(third, "backup status")).code).toBe(0);
-});
-
-test("other destinations replace the schedule only when all voters have them", async () => {
-  const folder = await startBackedUp();
-  const other = `${folder}-other`;
-  const flags = ["--backup-schedule=daily", `--backup-to=${other}`, "--backup-keep=1"];
-  const [first, second, third] = members();
-  await restart(third, ...flags);
-  await untilWarned("have not replaced the schedule");
-  expect((await storedAt(first)).schedule!.to).toEqual([folder]);
-  expect(existsSync(other)).toBe(false);
-  for (const member of [second, first]) await restart(member, ...flags);
-  await until("the schedule is replaced", async () => (await storedAt(first)).schedule!.to[0] === other);
-  await untilBackedUp(first.clientUrl);
-});
-
-test("one member's flags do not undo backup schedule off", async () => {
-  const folder = scratchDir("backup-flags");
-  const flagsFor = (name: string) => ["--backup-schedule=daily", `--backup-to=${join(folder, name)}`];
-  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: flagsFor("first") }) });
-  const [first, second] = members();
-  await until("the schedule is set", async () => (await storedAt(first)).schedule !== undefined);
-  expect((await commandOn(first, "backup schedule off --yes")).code).toBe(0);
-  await restart(second, ...flagsFor("second"));
-  await untilWarned("2 voting members (m1, m3)");
-  expect((await storedAt(first)).schedule).toBeUndefined();
-});
-
-test("encryption is turned off only when all voters have --backup-recipient none", async () => {
-  const { recipient } = generateIdentity();
-  await startBackedUp(`--backup-recipient=${recipient}`);
-  const [first, second, third] = members();
-  const isEncrypted = async () => (await storedAt(first)).recipients?.[0] === recipient;
-  await restart(third, "--backup-recipient=none");
-  await untilWarned("has not replaced the recipients");
-  expect(await isEncrypted()).toBe(true);
-  for (const member of [second, first]) await restart(member, "--backup-recipient=none");
-  await until("encryption is off", async () => !(await isEncrypted()));
-});
-
-/** A destination and a recipient, which either flags or a command can set. */
-function newSettings() {
-  const [to, { recipient }] = [join(scratchDir("backup-flags"), "backups"), generateIdentity()];
-  return {
-    flags: ["--backup-schedule=daily", `--backup-to=${to}`, `--backup-recipient=${recipient}`],
-    async setOn(member: ClusterMember) {
-      const command = `backup schedule set --when daily --to ${to} --recipient ${recipient}`;
-      expect(await commandOn(member, command)).toMatchObject({ code: 0 });
-    },
-    async isStoredAt(member: ClusterMember) {
-      const { schedule, recipients } = await storedAt(member);
-      return schedule?.to.join() === to && recipients?.join() === recipient;
-    },
-  };
+/** Restarts these members one at a time, and waits until their flags are in effect. */
+async function rollOut(flags: readonly string[], restarted = cluster.members): Promise<void> {
+  const before = timesApplied();
+  for (const member of restarted) await restart(member, ...flags);
+  await until("the flags are applied", () => timesApplied() > before);
 }
 
-/** A member processes --backup-recipient first, so this log line covers both settings. */
-const untilIgnored = ({ name, server }: ClusterMember) =>
-  until(`${name} ignores its flags`, () => server!.log().includes("ignoring the backup flags"));
-
-test("an edit overrides flags that are waiting for a member that is down", async () => {
-  const [original, waiting, edited] = [newSettings(), newSettings(), newSettings()];
-  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: original.flags }) });
+test("one member's flags change no backups, and those of a majority do", async () => {
+  const [original, other] = [newSettings(), newSettings()];
+  await startBackedUp(3, { flags: original.flags });
   const [first, second, third] = members();
-  await until("the flags are stored", () => original.isStoredAt(first));
-  for (const member of [first, second]) await restart(member, ...waiting.flags);
-  await untilWarned("have not replaced the schedule");
-  await third.stop();
-  await cluster.leader();
-  await edited.setOn(first);
-  await third.start({ flags: waiting.flags });
-  await untilIgnored(third);
-  expect(await edited.isStoredAt(third)).toBe(true);
+  await restart(third, off);
+  await untilWarned("not in effect: 2 of 3 voting members must agree, but m1 and m2 differ");
+  expect((await commandOn(first, "status")).output).toContain("backup flags are not in effect");
+  await makeLeader(cluster, third);
+  expect(await commandOn(third, "backup now")).toMatchObject({ code: 0 });
+  expect(await storedAt(third)).toEqual(original.stored);
+
+  await rollOut([off], [second]);
+  await untilWarned("but m2 and m3 differ");
+  expect(await storedAt(first)).toEqual({ ...original.stored, to: undefined });
+
+  await restart(third, ...other.flags);
+  await untilWarned("but m1 and m2 differ");
+  expect(await storedAt(third)).toEqual({ ...original.stored, to: undefined });
+  expect(existsSync(other.stored.to)).toBe(false);
+
+  await rollOut(other.flags, [second]);
+  await other.untilStoredAt(first);
   await untilBackedUp(first.clientUrl);
 });
 
-test("an edit survives new flags that are reverted on one member", async () => {
+test("an edit overrides flags that are waiting for a majority, and survives their rollback", async () => {
+  const [original, waiting, edited] = [newSettings(), newSettings(), newSettings()];
+  await startBackedUp(3, { flags: original.flags });
+  const [first, second, third] = members();
+  await restart(third, ...waiting.flags);
+  await untilWarned("not in effect");
+  await edited.setOn(first);
+  await rollOut(waiting.flags, [second]);
+  await untilWarned(bothDiffer);
+  expect(await storedAt(second)).toEqual(edited.stored);
+
+  await rollOut(original.flags, [second]);
+  expect(await storedAt(second)).toEqual(edited.stored);
+  await untilBackedUp(first.clientUrl);
+});
+
+test("new flags do not undo backup schedule off, until the flags have matched it", async () => {
+  const [original, next] = [newSettings(), newSettings()];
+  await startBackedUp(1, { flags: original.scheduleFlags });
+  const [member] = members();
+  expect((await commandOn(member, "backup schedule off --yes")).code).toBe(0);
+  await rollOut(next.scheduleFlags);
+  await untilWarned("differs from the backup flags: the backup schedule.");
+  expect((await storedAt(member)).to).toBeUndefined();
+  await rollOut([off]);
+  await rollOut(next.scheduleFlags);
+  expect((await storedAt(member)).to).toBe(next.stored.to);
+});
+
+test("flags neither turn encryption off nor return to a replaced recipient", async () => {
+  const [original, next] = [newSettings(), newSettings()];
+  await startBackedUp(1, { flags: original.flags });
+  const [member] = members();
+  for (const refused of ["--backup-recipient=none", original.recipientFlag]) {
+    await rollOut(next.flags);
+    expect(await storedAt(member)).toEqual(next.stored);
+    await rollOut([...next.scheduleFlags, refused]);
+    await untilWarned("differs from the backup flags: the backup recipients.");
+    expect(await storedAt(member)).toEqual(next.stored);
+  }
+  await rollOut(original.scheduleFlags);
+  expect(await storedAt(member)).toEqual({ ...next.stored, to: original.stored.to });
+});
+
+test("a rolling upgrade from 0.8.0 keeps an edit that has overridden the flags", async () => {
   const [original, edited] = [newSettings(), newSettings()];
-  cluster = await startCluster({ size: 3, firstStart: () => ({ flags: original.flags }) });
-  const [first, , third] = members();
-  await until("the flags are stored", () => original.isStoredAt(first));
-  await edited.setOn(third);
-  const { length } = third.server!.log();
-  await restart(third, ...edited.flags);
-  await until("both flags are recorded", () =>
-    third.server!.log().includes("backup schedule set from flags", length),
+  await startBackedUp(3, { flags: original.flags, executable: ensureReleased() });
+  const [first] = members();
+  await edited.setOn(first);
+  await rollOut(original.flags);
+  await untilWarned(bothDiffer);
+  expect(await storedAt(first)).toEqual(edited.stored);
+  expect(await commandOn(first, "backup now")).toMatchObject({ code: 0 });
+});
+
+test("a rolling upgrade from 0.8.0 with unchanged flags changes nothing, and later flags take effect", async () => {
+  const [original, next] = [newSettings(), newSettings()];
+  await startBackedUp(3, { flags: original.flags, executable: ensureReleased() });
+  const [first, second, third] = members();
+  const [{ schedule }, series] = [await backupStatus(first.clientUrl), seriesIn(original.stored.to)];
+  await rollOut(original.flags);
+  expect(await commandOn(first, "backup now")).toMatchObject({ code: 0 });
+  expect((await backupStatus(first.clientUrl)).schedule).toEqual(schedule!);
+  expect([await storedAt(first), seriesIn(original.stored.to)]).toEqual([original.stored, series]);
+  await until(
+    "no member reports its flags",
+    async () => !(await (await fetch(`${first.clientUrl}/api/v1/overview`)).text()).includes("backup-flags"),
   );
-  await restart(third, ...original.flags);
-  await untilIgnored(third);
-  expect(await edited.isStoredAt(third)).toBe(true);
+  await rollOut(next.flags, [second, third]);
+  await next.untilStoredAt(first);
+});
+
+test.each(["changed", "added"])("flags that are %s with the upgrade from 0.8.0 take effect", async (how) => {
+  const [original, next] = [newSettings(), newSettings()];
+  const flags = how === "changed" ? original.flags : next.scheduleFlags;
+  await startBackedUp(1, { flags, executable: ensureReleased() });
+  await rollOut(next.flags);
+  expect(await storedAt(members()[0])).toEqual(next.stored);
+});
+
+test("a cluster that is recovered from backups of 0.8.0 obeys off, also while the feature level is held", async () => {
+  const { scheduleFlags, stored } = newSettings();
+  await startBackedUp(1, {
+    flags: [...scheduleFlags, "--backup-log-interval=1s"],
+    executable: ensureReleased(),
+  });
+  const [member] = members();
+  await member.stop();
+  rmSync(member.dataDir, { recursive: true });
+  await member.start({
+    flags: [off, `--restore-from=${stored.to}`, `--hold-feature-level=${releasedLevel}`],
+  });
+  expect(await commandOn(member, "backup now")).toMatchObject({ code: 1 });
+  expect(seriesIn(stored.to)).toHaveLength(1);
 });

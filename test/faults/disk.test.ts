@@ -215,10 +215,12 @@ test.skipIf(calibrating).each([
   ["an erasure", "fdatasync"],
 ])("a failed sync for %s exits the process without another checkpoint", async (job, call) => {
   const first = await startKeelson();
-  await fetch(`${first.url}/api/v1/kv/key`, { method: "PUT", body: "value" });
-  await first.kill();
+  await fetch(`${first.url}/api/v1/kv/key`, { method: "PUT", body: "plain text" });
   const { dataDir } = first;
   const database = join(dataDir, "state-1", "state.db");
+  // Only a database that has had unencrypted rows needs an erasure.
+  await until("the row is committed", () => readFileSync(`${database}-wal`).includes("plain text"));
+  await first.kill();
   const scratch = scratchDir("failed-sync");
   const [trace, key] = [join(scratch, "trace"), join(scratch, "key")];
   writeFileSync(key, randomBytes(32), { mode: 0o600 });
@@ -238,7 +240,7 @@ test.skipIf(calibrating).each([
   expect(readFileSync(trace, "utf8").match(/INJECTED/g)).toHaveLength(1);
   expect(statSync(`${database}-wal`).size).toBeGreaterThan(0);
   const again = await startKeelson({ dataDir, flags });
-  expect(await (await fetch(`${again.url}/api/v1/kv/key`)).text()).toBe("value");
+  expect(await (await fetch(`${again.url}/api/v1/kv/key`)).text()).toBe("plain text");
   await again.stop();
 });
 

@@ -22,7 +22,7 @@ async function fork(cluster: Cluster, launch: (member: ClusterMember) => Promise
   };
   await put(first.clientUrl, "key", "first");
   await until("the feature level is raised", () =>
-    older.every(({ server }) => /newer feature level/.test(server!.log())),
+    older.every(({ server }) => /raised the feature level/.test(server!.log())),
   );
   for (const member of older) {
     await member.stop();

@@ -7,12 +7,13 @@ import { keysToRead } from "../../src/command/key-flags";
 import { StateMachine } from "../../src/state/state-machine";
 import { openStateDatabase } from "../../src/storage/sqlite";
 import { unfinishedName } from "../../src/storage/wal/repair";
+import { FolderCluster } from "../fixtures/folder-cluster";
+import { restoredUrlFlag } from "../fixtures/scenarios/restored";
 import { put } from "../tools/backups";
 import type { ClusterMember } from "../tools/cluster";
 import { runToEnd } from "../tools/install";
 import { isFullLevel } from "../tools/level";
 import { type ManagedCluster, newManagedCluster, readiness, waitsWith } from "../tools/managed-cluster";
-import { ensureReleased } from "../tools/released";
 import { keelsonCommand, scratchDir } from "../tools/server";
 import { until } from "../tools/until";
 import { filesUnder } from "./disks";
@@ -162,19 +163,17 @@ if (isFullLevel) {
   });
 
   test("restores of release 0.4.0 form one cluster, also after a crash while they are converted", async () => {
-    const executable = ensureReleased("0.4.0");
-    const file = join(folder, "released.db");
-    cluster = await newManagedCluster({ size: 1, executable });
-    const source = cluster.members[0]!;
-    await source.start({ begin: [] });
-    await put(source.clientUrl, "key", "released");
-    keelson("snapshot", "save", file, `--endpoints=${source.clientUrl}`);
-    await source.kill();
-
+    const fixture = FolderCluster.unpack("scenarios/restored");
     const [m1, m2, m3] = await newMembers();
-    for (const { dataDir } of [m1, m2])
-      runToEnd([executable, "snapshot", "restore", file, `--data-dir=${dataDir}`]);
-    keelson("snapshot", "restore", file, `--data-dir=${m3.dataDir}`, "--bump-revision=0");
+    for (const { name, dataDir } of [m1, m2]) renameSync(fixture.path(name), dataDir);
+    fixture.run(
+      "snapshot",
+      "restore",
+      "snapshot",
+      `--data-dir=${m3.dataDir}`,
+      "--bump-revision=0",
+      restoredUrlFlag,
+    );
     // This directory makes the last step fail, which creates the new log.
     const obstacle = join(m1.dataDir, "log", unfinishedName);
     mkdirSync(obstacle);

@@ -147,7 +147,7 @@ async function write(members: readonly ClusterMember[], value: string): Promise<
   for (const member of members) expect(await read(member)).toBe(value);
 }
 
-/** Waits until all members have receipts for a new write. It goes by time, so that it also works for 0.7.0. */
+/** Waits until all members have receipts for a new write. */
 async function recordReceipts(members: readonly ClusterMember[], value = "recorded"): Promise<void> {
   await write(members, value);
   await Bun.sleep(receiptsIntervalMs + 3_000);
@@ -167,6 +167,21 @@ async function text({ clientUrl }: ClusterMember, path: string): Promise<string>
 
 async function verdictAt(member: ClusterMember): Promise<OverviewJson["verdict"]> {
   return (JSON.parse(await text(member, "/api/v1/overview")) as OverviewJson).verdict;
+}
+
+async function adviceAt(member: ClusterMember): Promise<string> {
+  const { sentence, reasons } = await verdictAt(member);
+  return [sentence, ...reasons].join(" ");
+}
+
+/** A member that misses one status poll counts as unreachable, which changes the advice until the next poll. */
+async function untilShown(pattern: RegExp, show: () => Promise<string>): Promise<RegExpExecArray> {
+  let shown = "";
+  const matches = async () => pattern.test((shown = await show()));
+  await until(`${pattern} is shown`, matches).catch((error: unknown) => {
+    throw new Error(`${String(error)}, but: ${shown}`);
+  });
+  return pattern.exec(shown)!;
 }
 
 async function keelson({ clientUrl }: ClusterMember, command: string): Promise<string> {
@@ -198,10 +213,11 @@ async function restoreBesideMissing(site: Site, restored: readonly ClusterMember
 /** Forces the recovery that the status advises, and brings the cluster back to its full size. */
 async function forceAsAdvised(site: Site, mode: Mode): Promise<void> {
   const [lost, ...running] = site.members;
-  const advice = (await verdictAt(running[0])).reasons.join(" ");
-  const [, first, second] = /restart (m\d) with --force-new-cluster\.|--force-new-cluster-on=(m\d)/.exec(
-    advice,
-  )!;
+  // Two of the four running members are current. The advice names the most up-to-date one only if both respond.
+  const advice = new RegExp(
+    `That leaves ${running.length / 2} of .*(?:restart (m\\d) with --force-new-cluster\\.|--force-new-cluster-on=(m\\d))`,
+  );
+  const [, first, second] = await untilShown(advice, () => adviceAt(running[0]));
   const forced = running.find(({ name }) => name === (first ?? second))!;
   const others = site.members.filter((member) => member !== forced);
   const value = running.length === 2 ? "recorded" : "acknowledged";
@@ -288,12 +304,11 @@ describe.concurrent("old copies", () => {
     for (const member of [restored, behind]) {
       const isLogged = () => /m2 is outdated.* Start m1\. .*--force-new-cluster/.test(member.server!.log());
       await until(`${member.name} logs the advice`, isLogged);
-      const { sentence, reasons } = await verdictAt(member);
-      expect([sentence, ...reasons].join(" ")).toMatch(advice);
-      expect(await text(member, "/ui/")).toMatch(/m2 is outdated[^]*Start m1[^]*Choose m3/);
+      await untilShown(advice, () => adviceAt(member));
+      await untilShown(/m2 is outdated[^]*Start m1[^]*Choose m3/, () => text(member, "/ui/"));
     }
-    expect(await keelson(restored, "status")).toMatch(advice);
-    expect(await keelson(behind, "doctor")).toMatch(advice);
+    await untilShown(advice, () => keelson(restored, "status"));
+    await untilShown(advice, () => keelson(behind, "doctor"));
     await forceAsAdvised(site, mode);
   });
 

@@ -12,7 +12,7 @@ async function startThree() {
   const leader = await cluster.leader();
   const [first, second] = cluster.members.filter((one) => one !== leader) as [ClusterMember, ClusterMember];
   await until("the feature level is raised", () =>
-    cluster.members.every(({ server }) => server!.log().includes("newer feature level")),
+    cluster.members.every(({ server }) => server!.log().includes("raised the feature level")),
   );
   return { cluster, leader, first, second };
 }

@@ -154,9 +154,7 @@ test("the files that the settings name are checked afresh, and an atomic update 
     await untilCondition(server.url, "setup-file", "is missing or invalid");
     expect((await fetch(`${server.url}/readyz`)).status).toBe(200);
     await expectAfter({ setup: "users: [{name: root, passwordEnv: OF_THE_NEXT_PROCESS}]" }, "verified");
-    await untilCondition(server.url, "setup-file", "not-checked: The setup file has a new passwordEnv");
-    await expectAfter({ setup: "users: [{name: web, passwordEnv: OF_THE_NEXT_PROCESS}]" }, "verified");
-    await untilCondition(server.url, "setup-file", "has changes that are not applied");
+    await untilCondition(server.url, "setup-file", "has changed since this member started");
   } finally {
     await server.kill();
   }

@@ -4,6 +4,7 @@
  */
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
+import { majorityOf } from "../../src/base/domain/majority";
 import { ensureEtcd } from "./etcd";
 import { Etcdctl } from "./etcdctl";
 import { freePorts, keelsonCommand, scratchDir, Server, type ExitStatus, type ServerKind } from "./server";
@@ -270,14 +271,25 @@ async function knowsAllClientUrls(asked: ClusterMember): Promise<boolean> {
   return members.every(({ clientURLs = [] }) => clientURLs.length > 0);
 }
 
+/** A quorum of this build would raise the feature level without a late founder of another release, so those start first. */
+function startOrderOf<One extends { readonly start: StartOptions | undefined }>(starts: One[]): One[][] {
+  const released = starts.filter(({ start }) => start?.executable !== undefined);
+  if (released.length === 0 || released.length >= majorityOf(starts.length)) return [starts];
+  const ordered = [...new Set([...released, ...starts])];
+  return [ordered.splice(0, majorityOf(starts.length)), ordered];
+}
+
 /** Starts a cluster of `size` founders, and waits until all of them serve and know each other's client URLs. */
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const cluster = new Cluster(options);
   for (let position = 0; position < options.size; position++) await cluster.newMember();
   cluster.founders = [...cluster.members];
   try {
-    await Promise.all(cluster.founders.map((member) => member.launch(options.firstStart?.(member))));
-    await cluster.ready();
+    const starts = cluster.founders.map((member) => ({ member, start: options.firstStart?.(member) }));
+    for (const group of startOrderOf(starts)) {
+      await Promise.all(group.map(({ member, start }) => member.launch(start)));
+      await cluster.ready();
+    }
     for (const member of cluster.founders)
       await until(`${member.name} knows all client URLs`, () => knowsAllClientUrls(member));
   } catch (error) {

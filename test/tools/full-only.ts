@@ -18,9 +18,8 @@ export const fullOnlyPaths: readonly string[] = [
   // Upgrades from older releases
   "test/compat/managed-upgrade",
   "test/compat/migration/weak-freeze",
-  "test/compat/mixed-guard",
-  "test/compat/mixed-writers",
-  "test/compat/released-settings",
+  "test/compat/mixed-audit",
+  "test/compat/ineffective-settings",
   "test/compat/secure-move",
 
   // Deployments
@@ -51,8 +50,11 @@ export const fullOnlyPaths: readonly string[] = [
   // axe, and long sessions in a browser
   "test/console/activity",
   "test/console/backups",
+  "test/console/every-action/all-",
+  "test/console/every-live-page",
   "test/console/every-page",
   "test/console/executable",
+  "test/console/firefox",
   "test/console/growth",
   "test/console/jobs",
   "test/console/key-tools",
@@ -75,6 +77,10 @@ export const fullOnlyPaths: readonly string[] = [
   "test/compat/secure-clocks",
   "test/compat/three",
   "test/console/member-choice",
+  "test/console/member-commands",
+  "test/console/member-looks",
+  "test/console/member-steps",
+  "test/console/other-consoles",
   "test/faults/bad-link-minio",
   "test/faults/everything/migration",
   "test/faults/overload",

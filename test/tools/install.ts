@@ -235,5 +235,8 @@ export const ensureH2load = (): string => ensureDebianProgram("h2load");
 /** Returns the path of strace, with which tests let system calls fail. */
 export const ensureStrace = (): string => ensureDebianProgram("strace");
 
+/** Only one test of the full suite needs Firefox, so it is not among `debianTools`. */
+export const firefoxTool = debianPackageTool("firefox-esr", "firefox-esr", () => which("firefox-esr"));
+
 /** Returns the path of the browser for console tests. It takes half the CPU time of the full Chromium. */
 export const ensureChromium = (): string => ensureDebianProgram("chromium-headless-shell");

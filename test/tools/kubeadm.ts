@@ -52,7 +52,7 @@ export const kubeadmTools: readonly Tool[] = [
   debianTool("ip"),
   etcdTool,
   olderEtcdTools["3.5"],
-  releaseTool("0.7.0"),
+  releaseTool,
   ...[kubeadmVersion, olderKubeadmVersion].flatMap((version) => [
     kubernetesServerTool(version),
     kubernetesNodeTool(version),

@@ -7,7 +7,6 @@ import { join, resolve } from "node:path";
 import { Glob } from "bun";
 import { ensureDebianProgram, repositoryDir, which } from "./install";
 import { keelsonCommand, scratchDir } from "./server";
-import { slugOf } from "../../src/console/components/markdown";
 
 interface MarkedBlock {
   readonly mark: string;
@@ -71,12 +70,6 @@ export function jqPath(): string {
   symlinkSync(which("jq")!, join(folder, "jq"));
   return folder;
 }
-
-/** The section anchors of a page, as the console generates them. */
-export const anchorsOf = (text: string): string[] =>
-  Array.from(text.replaceAll(/```[\s\S]*?```/g, "").matchAll(/^##+ (.*)/gm), ([, heading]) =>
-    slugOf(heading!),
-  );
 
 /** Matches the HTML comment that links a guarantee in the manual to its test. Captures the test's file and title. */
 export const promiseComment = /<!-- promise: (\S+) "(.*?)" -->/g;

@@ -6,12 +6,12 @@ import { applicationTools } from "./applications";
 import { clientLibraryTools } from "./client-libraries";
 import { composeTool, promtoolTool } from "./deploy-tools";
 import { etcdTool, olderEtcdTools } from "./etcd";
-import { asRoot, condaTool, debianTools, runToEnd, type Tool, which } from "./install";
+import { asRoot, condaTool, debianTools, firefoxTool, runToEnd, type Tool, which } from "./install";
 import { kmsPluginTool } from "./kms";
 import { kubeadmTools, kubernetesClientTool } from "./kubeadm";
 import { controlPlaneTools, helmTool } from "./kubernetes";
 import { otelCollectorTool } from "./otel-collector";
-import { releaseTools } from "./released";
+import { releaseTool } from "./released";
 import { robustnessTool } from "./robustness";
 import { minioTool } from "./s3";
 import { scratchDir } from "./server";
@@ -50,7 +50,7 @@ const systemTools: readonly Tool[] = [
   shellcheckTool,
   composeTool,
   promtoolTool,
-  ...releaseTools,
+  releaseTool,
   ...debianTools,
   ...clientLibraryTools,
 ];
@@ -60,12 +60,13 @@ function toolsOfFolder(file: string): readonly Tool[] {
   return file.startsWith("test/kubeadm/") ? kubeadmTools : systemTools;
 }
 
-/** CI does not install the tools of the applications and of kubeadm, the older releases of etcd, or the trace collector. */
+/** CI does not install the tools of the applications and of kubeadm, the older releases of etcd, Firefox or the trace collector. */
 function toolsOf(files: readonly string[], isFull: boolean): Tool[] {
   return [
     ...new Set(files.flatMap(toolsOfFolder)),
     ...(files.some((file) => /^test\/(?:bench|compat|deploy)\//.test(file)) ? controlPlaneTools(isFull) : []),
     ...(files.includes("test/compat/migration/weak-freeze.test.ts") ? Object.values(olderEtcdTools) : []),
+    ...(files.includes("test/console/firefox.test.ts") ? [firefoxTool] : []),
     ...(files.includes("test/compat/tracing-collector.test.ts")
       ? [otelCollectorTool, kubernetesClientTool]
       : []),

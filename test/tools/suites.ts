@@ -89,6 +89,7 @@ export const partPaths: Readonly<Record<string, readonly string[]>> = {
     "test/differential/",
     "test/fixtures/",
     "test/manual-",
+    "test/model/",
     "test/release/",
     "test/rest/",
     "test/terminal/",
@@ -140,9 +141,9 @@ export const exclusiveFiles: readonly string[] = [
   "test/faults/scenarios.test.ts",
   "test/faults/stop.test.ts",
   "test/faults/strangers.test.ts",
-  "test/kubeadm/released-blocks.test.ts",
   "test/kubeadm/single-node.test.ts",
   "test/kubeadm/three-nodes.test.ts",
+  "test/kubeadm/upgrade.test.ts",
   "test/sim/batch.system.test.ts",
 ];
 

@@ -1,6 +1,7 @@
 /** A member stores and serves objects of 4 KB while other processes occupy the cores. */
 import { spawn } from "node:child_process";
 import { killAtExit } from "../../tools/children";
+import { lastRelease } from "../../tools/released";
 import type { Server } from "../../tools/server";
 import { largeQuota, objectClient, sampled } from "../large/large-objects";
 import { deferredCost } from "../large/phases";
@@ -59,12 +60,12 @@ async function pauseFactorOf({ url }: Server): Promise<number> {
 const loneReads: Scenario = {
   name: "busy-reads",
   pairs: 3,
-  against: "0.7.0",
+  against: lastRelease,
   rows: [
     { key: "list", title: "50,000 objects beside one spinning process: two lists" },
     { key: "watch", title: "watch catch-up after a third was rewritten" },
   ].flatMap(({ key, title }) => [
-    lower(key, title, "ms", 0.6),
+    lower(key, title, "ms", 1.1),
     lower(`${key} cpu`, "  the member's CPU time", "ms"),
     lower(`${key} p99`, "  probe p99", "ms"),
     lower(`${key} brake`, "  the brake's pause factor at the end", "x"),

@@ -107,11 +107,6 @@ export class ControlPlaneLoad implements Disposable {
     else for (let at = 0; at < saturatedInFlight; at++) this.add(this.#saturate(at, isCurrent));
   }
 
-  /** Lets the load run until it has sent this many more writes. */
-  async runWrites(writes: number): Promise<void> {
-    for (const end = this.#writeCount + writes; this.#writeCount < end;) await this.run(100);
-  }
-
   /**
    * Performs a rolling restart, waiting `pauseMs` after each member. Each API server fails over to the next member
    * before its own is stopped. Enables retries for the rest of the run; latencies include them.

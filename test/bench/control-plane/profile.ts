@@ -1,5 +1,5 @@
 /** The profile `control-plane`: what the store of a running Kubernetes cluster costs. */
-import { ensureReleased } from "../../tools/released";
+import { lastRelease } from "../../tools/released";
 import { ctlGetScenario } from "../ctl-scenarios";
 import { allPhases, sampled } from "../large/large-objects";
 import { type Bench, higher, lower, outcomeOf, type Row, type Scenario } from "../scenario";
@@ -11,8 +11,6 @@ import { realApiServerScenario } from "./real-api-server";
 
 const full = {
   pods: 10_000,
-  // After this many writes, the JIT compiler of release 0.6.0 is nearly idle.
-  jitWarmUpWrites: 300_000,
   // One event TTL plus two compaction intervals, so that cleanup from the previous rate is not measured.
   settleMs: 50_000,
   firstMinuteMs: 60_000,
@@ -22,7 +20,6 @@ const full = {
 };
 const quick: typeof full = {
   pods: 300,
-  jitWarmUpWrites: 200,
   settleMs: 0,
   firstMinuteMs: 1_000,
   durationMs: 1_500,
@@ -147,36 +144,13 @@ const coldStart: Scenario = {
   },
 };
 
-const lastJitRelease = "0.6.0";
-
-/** Checks that compiling ahead of time costs no peak throughput. Only the release gets a warm-up. */
-const againstWarmJit: Scenario = {
-  name: "against-warm-jit",
-  pairs: 3,
-  against: lastJitRelease,
-  rows: [
-    higher("rate", `128 in flight, ${lastJitRelease} after a warm-up: writes`, "/s", 1),
-    lower("cpu", "  CPU per write, three members", "us"),
-  ],
-  async run(bench) {
-    const options = bench.quick ? quick : full;
-    const members = await startMembers(bench);
-    const isRelease = members.servers[0]!.command[0] === ensureReleased(lastJitRelease);
-    using load = await ControlPlaneLoad.start(members, { ...options, perSecond: Infinity });
-    await Promise.all([load.run(options.settleMs), load.runWrites(isRelease ? options.jitWarmUpWrites : 0)]);
-    const { rate, cpu } = await measureInterval(load, members.servers, options.durationMs);
-    await load.finish();
-    return outcomeOf({ rate, cpu });
-  },
-};
-
 const maintenancePhases = ["list", "watch", "compaction", "second-compaction", "start"];
 
 /** Checks lists, watches, compaction and startup for CPU regressions against the last release. */
 const readsAndMaintenance: Scenario = {
   name: "reads-and-maintenance",
   pairs: 3,
-  against: "0.5.0",
+  against: lastRelease,
   phases: maintenancePhases,
   rows: [
     lower("list-cpu", "40,000 objects of 4 KB: CPU of two full lists", "ms", 1.1),
@@ -216,6 +190,5 @@ export const controlPlaneScenarios: readonly Scenario[] = [
   ...busyMachineScenarios,
   realApiServerScenario,
   ctlGetScenario,
-  againstWarmJit,
   readsAndMaintenance,
 ];

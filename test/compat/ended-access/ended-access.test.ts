@@ -152,11 +152,11 @@ describe.each(isFullLevel ? ["simple", "jwt"] : ["simple"])("with %s tokens", (t
   test("an unrelated edit of the setup file revives nothing", async () => {
     await scene.restartWithEdit();
     await expectAccess();
-    expect(await scene.rest("GET", "/overview")).toContain("lists access that was removed");
+    expect(await scene.rest("GET", "/overview")).toContain("The cluster differs from the setup file");
   });
 
   fullLevelTest("the repair of a wiped member revives nothing", async () => {
-    await scene.repairWithEdit();
+    await scene.restartWithEdit(scene.cluster, { isWiped: true });
     await expectAccess();
   });
 

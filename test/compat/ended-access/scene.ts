@@ -2,11 +2,12 @@
 import { expect } from "bun:test";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { majorityOf } from "../../../src/base/domain/majority";
+import { issueWithoutGeneration } from "../../fixtures/old-certificates";
 import type { ClusterMember } from "../../tools/cluster";
 import { TestIssuer } from "../../tools/issuer";
 import { isFullLevel } from "../../tools/level";
-import { ensureReleased } from "../../tools/released";
-import { ask, logs, newSecureCluster, quickFlags, type SecureCluster } from "../../tools/secure-cluster";
+import { ask, newSecureCluster, quickFlags, type SecureCluster } from "../../tools/secure-cluster";
 import { keelsonCommand, scratchDir } from "../../tools/server";
 import { until } from "../../tools/until";
 import {
@@ -45,8 +46,8 @@ type Probed = Cell & { readonly works: boolean };
 
 const password = "from-the-file";
 
-export async function run(words: readonly string[], executable?: string) {
-  const child = Bun.spawn([...keelsonCommand(executable), ...words], { stdout: "ignore", stderr: "pipe" });
+export async function run(words: readonly string[]) {
+  const child = Bun.spawn([...keelsonCommand(), ...words], { stdout: "ignore", stderr: "pipe" });
   const [code, error] = await Promise.all([child.exited, child.stderr.text()]);
   expect({ code, error }).toEqual({ code: 0, error });
   return error;
@@ -153,8 +154,8 @@ export class Scene {
       ...users.map((user) => `--client=${user}`),
     ];
     await run([...issue, `--dir=${this.path("new")}`]);
-    await run([...issue, `--dir=${this.path("old")}`], ensureReleased("0.4.0"));
     for (const user of users) {
+      issueWithoutGeneration(cluster.secretFile, this.path("old"), user);
       const credentials: Record<Exclude<Kind, "admin token">, Credential> = {
         password: basic(user, password),
         "login token": await loginToken(member, user, password),
@@ -220,39 +221,30 @@ export class Scene {
     return this.rest("POST", "/apply", { setup: { roles: this.#roles(), users }, prune: true });
   }
 
-  async restart(
-    cluster = this.cluster,
-    flags: readonly string[] = [],
-    member = cluster.members[0]!,
-  ): Promise<void> {
+  async restart(cluster = this.cluster, flags: readonly string[] = []): Promise<void> {
+    await this.#restartMember(cluster, cluster.members[0]!, flags);
+    await this.#untilApplied(cluster);
+  }
+
+  async #restartMember(cluster: SecureCluster, member: ClusterMember, flags: readonly string[] = []) {
     await member.stop();
     await cluster.launch(member, { flags });
     await cluster.voters();
-    await until("the setup file is applied", async () =>
+  }
+
+  #untilApplied(cluster: SecureCluster): Promise<void> {
+    return until("the setup file is applied", async () =>
       (await this.rest("GET", "/protected", undefined, cluster)).includes(`edit-${this.#edits}/`),
     );
   }
 
-  restartWithEdit(cluster = this.cluster): Promise<void> {
+  /** Restarts a majority. If `isWiped`, the probed member has lost its data and is repaired. */
+  async restartWithEdit(cluster = this.cluster, { isWiped = false } = {}): Promise<void> {
+    if (isWiped) await cluster.wipe(cluster.members[0]!);
     this.#writeSetup();
-    return this.restart(cluster);
-  }
-
-  /** A repaired member is behind, so its edited file waits for the restart of a member that is not. */
-  async repairWithEdit(): Promise<void> {
-    const { cluster, member } = this;
-    const other = cluster.members[1]!;
-    // Members reread the file periodically. One that misses the previous edit is behind too, and reports that instead.
-    await until(`${other.name} has the version in effect`, async () => {
-      const overview = await ask(other, "/api/v1/overview", {}, cluster.rootTls);
-      return (await overview.text()).includes("lists access that was removed");
-    });
-    await cluster.wipe(member);
-    this.#writeSetup();
-    await cluster.launch(member);
-    await cluster.voters();
-    await logs(member, "it may be older than the version in effect");
-    await this.restart(cluster, [], other);
+    for (const member of cluster.members.slice(0, majorityOf(cluster.members.length)))
+      await this.#restartMember(cluster, member);
+    await this.#untilApplied(cluster);
   }
 
   /** Takes a backup, and copies the destination to the folder `name`. */

@@ -124,21 +124,20 @@ test("a target with only a user is saved, and the next target is told that the s
   });
 });
 
-test("a member of 0.5.0 agrees with the others on a state that has the record of a migration", async () => {
+test("a member of the last release agrees with the others on a state that has the record of a migration", async () => {
   // Building a release blocks this process, so it must not overlap the start of a server.
-  const [first, downgraded] = [ensureReleased("0.6.0"), ensureReleased("0.5.0")];
+  const executable = ensureReleased();
   await using stage = new Stage();
-  // Start m1 on 0.6.0, so that the cluster stays at feature level 7 and m1 can be downgraded to 0.5.0.
   const started = startCluster({
     size: 3,
-    firstStart: ({ name }) => (name === "m1" ? { executable: first } : {}),
+    firstStart: ({ name }) => (name === "m1" ? { executable } : {}),
   });
   const [from, cluster] = await Promise.all([stage.own(quickEtcd()), stage.own(started)]);
   await put(stage.client(from.url), "a");
   await stage.migrate("--from", from.url, "--to", cluster.endpoints, ...atOnce).result();
   const [older, newer] = cluster.founders;
   await older!.stop();
-  await older!.start({ begin: [], executable: downgraded });
+  await older!.start({ begin: [], executable });
   await untilMembersAgree(
     () => fetch(`${older!.clientUrl}/api/v1/overview`),
     () => cluster.founders.map(({ server }) => server!.log()),

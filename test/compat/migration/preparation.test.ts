@@ -130,7 +130,7 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   expect(await migrate("--reset-target").refusal(2)).toContain("--yes");
   expect(
     await migrateIn(stage, folder, "--from", keelson.url, "--to", etcd.url, ...resetting).refusal(),
-  ).toContain("requires Keelson 0.5.0");
+  ).toContain("requires a Keelson target");
   const small = join(scratchDir("reset"), "small");
   stage.adopt(SmallDisk.mount(small, 1), (disk) => disk.unmount());
   expect(await migrateIn(stage, small, ...sides, ...resetting).refusal()).toMatch(
@@ -179,12 +179,10 @@ test("a reset needs a confirmation and a saved copy, and can be interrupted", as
   expect(readdirSync(folder)).toHaveLength(1);
 });
 
-test("release 0.4.0 is a source and a target, but is not reset", async () => {
+test("the last release is a source and a target", async () => {
   await using stage = new Stage();
   const [old, keelson] = await Promise.all([
-    stage.own(
-      startKeelson({ executable: ensureReleased("0.4.0"), flags: ["--quota-backend-bytes=1000000"] }),
-    ),
+    stage.own(startKeelson({ executable: ensureReleased(), flags: ["--quota-backend-bytes=8000000"] })),
     stage.own(startKeelson()),
   ]);
   const source = stage.client(keelson.url);
@@ -193,10 +191,12 @@ test("release 0.4.0 is a source and a target, but is not reset", async () => {
   expect(await stage.migrate(...sides, "--cut-over", withoutFreeze).result()).toMatchObject({
     comparedBy: "hashkv",
   });
-  await source.call("put", { key: bytes("large"), value: randomBytes(1_200_000) });
-  const refused = stage.migrate(...sides, ...resetting);
-  expect(await refused.refusal()).toContain("requires Keelson 0.5.0");
-  expect(refused.said()).toContain("may not fit into the target's --quota-backend-bytes");
+  for (let number = 0; number < 8; number++)
+    await source.call("put", { key: bytes(`large/${number}`), value: randomBytes(1_200_000) });
+  const planned = stage.migrate(...sides, "--overwrite", "--dry-run");
+  expect((await planned.output()) + planned.said()).toContain(
+    "may not fit into the target's --quota-backend-bytes",
+  );
   await put(stage.client(old.url), "still writable");
 
   const startPreview = (...variables: string[]) =>
@@ -214,9 +214,7 @@ test("release 0.4.0 is a source and a target, but is not reset", async () => {
   const ambiguous = startPreview(`ETCDCTL_ENDPOINTS=${old.url}`);
   await expect(ambiguous.output()).rejects.toThrow("conflicts with ETCDCTL_ENDPOINTS");
   const preview = startPreview();
-  expect(await preview.output()).toMatch(
-    /^Not copied: any quotas, any protected prefixes, any issuers[^]*2 keys will be replaced/,
-  );
+  expect(await preview.output()).toMatch(/^Not copied: stored idempotent results[^]*9 keys will be replaced/);
 });
 
 test("a Keelson source is reached with its secret, lists what is not copied first, and each side answers as documented", async () => {

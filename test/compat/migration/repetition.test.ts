@@ -1,8 +1,9 @@
 /** A migration that is repeated or resumed discards no acknowledged write, unless exactly that loss is confirmed. */
 import { describe, expect, test } from "bun:test";
 import type { GrpcClient } from "../../../src/client/grpc-client";
+import { FolderCluster } from "../../fixtures/folder-cluster";
+import { sourceFlags } from "../../fixtures/scenarios/released-target";
 import { isFullLevel } from "../../tools/level";
-import { ensureReleased } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "./etcd-releases";
@@ -149,13 +150,22 @@ if (isFullLevel) {
     });
   });
 
-  test.each([
-    ["this release", false],
-    ["0.5.0", true],
-  ])("a target that %s has released is not reset", async (_name, isOld) => {
+  test("a target that 0.5.0 has released is not reset", async () => {
+    await using stage = new Stage();
+    const dataDir = FolderCluster.unpack("scenarios/released-target").path("data");
+    const { source, migrate } = await pairOf(
+      stage,
+      quickEtcd({ flags: sourceFlags }),
+      startKeelson({ dataDir }),
+    );
+    await put(source, "a");
+    expect(await migrate(...resetting).refusal()).toContain("already ended");
+  });
+
+  test("a target that this release has released is not reset", async () => {
     await using stage = new Stage();
     const dataDir = `${scratchDir("released")}/data`;
-    const first = startKeelson({ dataDir, ...(isOld && { executable: ensureReleased("0.5.0") }) });
+    const first = startKeelson({ dataDir });
     const { from, to, source, target, migrate, interrupt } = await pairOf(stage, quickEtcd(), first);
     await put(source, "a");
     await interrupt();

@@ -3,13 +3,13 @@ import { expect, test } from "bun:test";
 import { copyFileSync, cpSync, existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { etcdFixture } from "../../fixtures/etcd/fixtures";
+import { FolderCluster } from "../../fixtures/folder-cluster";
 import { programFolder } from "../../terminal/programs";
 import { type ClusterMember, startCluster } from "../../tools/cluster";
 import { DatagramReceiver } from "../../tools/datagrams";
 import { ensureEtcd } from "../../tools/etcd";
 import { runToEnd } from "../../tools/install";
 import { manualBlock } from "../../tools/manual";
-import { ensureReleased } from "../../tools/released";
 import { keelsonCommand, scratchDir, startEtcd, startKeelson } from "../../tools/server";
 import { until, untilAnswered } from "../../tools/until";
 import { hashOf, placeFlags, plannedCluster, put, Stage, valuesOf } from "./support";
@@ -20,10 +20,7 @@ const other = etcdFixture("3.6.16/auth");
 
 test("etcd cannot start on data that Keelson took over or created, and a takeover extends systemd's timeout", async () => {
   await using stage = new Stage();
-  const dataDir = etcdFixture("3.6.16/plain").data;
-  const earlier = await stage.own(startKeelson({ dataDir, executable: ensureReleased("0.2.0") }));
-  await put(stage.client(earlier.url), "since the takeover");
-  await earlier.stop();
+  const dataDir = FolderCluster.unpack("scenarios/takeover").path("data");
   expect(
     await stage.migrate("--from-data-dir", dataDir, "--data-dir", `${dataDir}.copy`).refusal(),
   ).toContain("etcd's files there are outdated");

@@ -105,7 +105,7 @@ test.each(etcdReleases)(
     expect(await cutOver.result()).toHaveProperty("passwordsCopiedAt");
     await cutOver.says("the passwords were last copied from the source at");
     expect(await readAs("ann", "newest")).toBe("accepted");
-    await untilCondition(standby.url, "setup-file", "lists access that was removed", headers);
+    await untilCondition(standby.url, "setup-file", 'differs from the setup file: user "local"', headers);
     expect((await copy.call("userList", {})).users).not.toContain("local");
     await stage
       .start([...keelsonCommand(), "apply", "-f", setup, "--endpoints", standby.url, "--user=root:secret"])

@@ -7,7 +7,7 @@ import { snapshotWaitMs } from "../../../src/migration/standby/snapshot-pace";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
 import { inParallel, watchRequest } from "../../../src/migration/cluster-reader";
 import { untilCondition } from "../../tools/conditions";
-import { ensureReleased, testedReleases } from "../../tools/released";
+import { ensureReleased } from "../../tools/released";
 import { scratchDir, startKeelson } from "../../tools/server";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
@@ -196,25 +196,21 @@ test("a standby's own quota compacts it", async () => {
   expect(Number((await overviewOf(standby)).compactedRevision)).toBeGreaterThan(1);
 });
 
-// A standby needs snapshots in etcd's format, which 0.1.0 does not write.
-test.each(testedReleases.filter((release) => release !== "0.1.0"))(
-  "a standby follows Keelson %s through its upgrade, without a second snapshot",
-  async (release) => {
-    await using stage = new Stage();
-    const old = await stage.own(startKeelson({ executable: ensureReleased(release) }));
-    const source = stage.client(old.url);
-    await putMany(source, "copied/", 20);
-    const proxy = stage.use(await RecordingProxy.start(old.url));
-    const standby = await startStandby(stage, proxy.url);
-    const copy = stage.client(standby.url);
-    await expectInSync(standby, copy, source);
-    await putMany(source, "followed/", 5);
-    await expectInSync(standby, copy, source);
+test("a standby follows the last release through its upgrade, without a second snapshot", async () => {
+  await using stage = new Stage();
+  const old = await stage.own(startKeelson({ executable: ensureReleased() }));
+  const source = stage.client(old.url);
+  await putMany(source, "copied/", 20);
+  const proxy = stage.use(await RecordingProxy.start(old.url));
+  const standby = await startStandby(stage, proxy.url);
+  const copy = stage.client(standby.url);
+  await expectInSync(standby, copy, source);
+  await putMany(source, "followed/", 5);
+  await expectInSync(standby, copy, source);
 
-    await old.stop();
-    await stage.own(startKeelson({ dataDir: old.dataDir, port: old.port }));
-    await putMany(source, "upgraded/", 5);
-    await expectInSync(standby, copy, source);
-    expect(proxy.snapshots).toBe(1);
-  },
-);
+  await old.stop();
+  await stage.own(startKeelson({ dataDir: old.dataDir, port: old.port }));
+  await putMany(source, "upgraded/", 5);
+  await expectInSync(standby, copy, source);
+  expect(proxy.snapshots).toBe(1);
+});

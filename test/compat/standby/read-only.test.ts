@@ -86,7 +86,7 @@ test("a restore or an import is refused before it starts, so no keys are said to
     expect(await keelson(stage, ...restore, flag).refusal()).toEndWith("or into a new cluster");
   const file = fileWith("keys.json", '{"other":"1"}');
   expect(await keelson(stage, "import", file, "--yes", ...loginTo(standby!)).refusal()).toEndWith(
-    "read-only standby, and its data may be stale",
+    "read-only standby, and its data may be stale. Write to the source cluster, or promote this one with keelson migrate.",
   );
 });
 

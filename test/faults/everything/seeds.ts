@@ -4,8 +4,7 @@ import { ensureEtcd } from "../../tools/etcd";
 import { kmsPluginTool } from "../../tools/kms";
 import { lanesMax } from "../../tools/scheduler";
 import { actionNames } from "./actions/all";
-import { ensureReleased, lastLowerRelease } from "../../tools/released";
-import { ensureEarlierRelease, ensureJoinableRelease } from "./actions/upgrades";
+import { ensureReleased } from "../../tools/released";
 import { ensureBuilds } from "./builds";
 import { periodicJobs } from "./checks/periodic-jobs";
 import { checkNames } from "./journal";
@@ -25,9 +24,7 @@ export async function runSeeds(
 ): Promise<boolean> {
   kmsPluginTool.ensure();
   await ensureEtcd();
-  ensureEarlierRelease();
-  ensureJoinableRelease();
-  ensureReleased(lastLowerRelease);
+  ensureReleased();
   ensureEarlierEtcd();
   ensureBuilds();
   const names = [

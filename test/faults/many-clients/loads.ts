@@ -46,6 +46,15 @@ function submit(clients: number, path: string, fields: () => Fields): Load {
   return { send: `POST /ui${path}`, clients, body };
 }
 
+/** With a Referer, as browsers send it, the member keeps the preview or the refused form for the next request. */
+function fromPage(path: string, load: Load): Load {
+  const body = async (scene: Scene): Promise<Payload> => {
+    const { bytes, headers } = (await load.body!(scene)) as Payload;
+    return { bytes, headers: { ...headers, referer: `${scene.url}/ui${path}` } };
+  };
+  return { ...load, body, succeeds: [303] };
+}
+
 const unread = (load: Load): Load => ({ ...load, reads: "nothing" });
 /** The member sends the headers at once, and queues the data only later. */
 const stalled = (load: Load): Load => ({ ...unread(load), meanwhile: () => Bun.sleep(3_000) });
@@ -127,7 +136,7 @@ const deletions = {
   ...untilServed,
   name: "C2: GET /api/v1/deletions",
 };
-const editor = get(200, "/ui/key/edit?k=/editable");
+const editor = get(200, "/ui/key/edit?k=/editable&base={editable}");
 const importPreview: Load = {
   ...untilServed,
   name: "C3: POST /api/v1/import?dryRun=true",
@@ -144,12 +153,12 @@ const largePut: Load = {
 };
 
 const restReads: readonly Load[] = [
-  {
+  slow({
     ...resuming,
     name: "C1: 400 watchers resume",
     reads: () => occurrences('"type":"put"', feedEvents),
     servesAll: true,
-  },
+  }),
   {
     ...get(200, `${api}/watch?prefix=/bulk/&prev=true&revision={huge}`),
     reads: () => occurrences('"last":true', 1),
@@ -166,7 +175,7 @@ const restReads: readonly Load[] = [
     reads: () => occurrences('"mod_revision"', feedEvents),
     servesAll: true,
   },
-  { ...deletions, waitsForAll: true },
+  slow(deletions),
   value,
   valueAsJson,
   { ...unread(value), meanwhile: expectOthersServed },
@@ -192,9 +201,9 @@ const restReads: readonly Load[] = [
   get(100, `${api}/keys/search?search=web&values=true&sort=size&limit=1000`),
   get(100, `${api}/keys/diff?prefix=${wide}&from=filled&limit=1000`),
   largeDiff,
-  unread(largeDiff),
+  slow(unread(largeDiff)),
   history,
-  unread(history),
+  slow(unread(history)),
   get(200, `${api}/leases?limit=1000&sort=keys`),
   get(400, `${api}/leases/{lease}`),
   get(200, `${api}/locks?limit=100`),
@@ -230,14 +239,14 @@ const dryRuns: readonly Load[] = [
     body: () => raw(aliasFile()),
     servesAll: true,
   },
-  { ...importPreview, clients: 4, waitsForAll: true },
+  slow({ ...importPreview, clients: 4 }),
   copyPreview,
   post(40, "/keys/rename", { prefix: "/large/", to: "/renamed/", dryRun: true }),
   post(40, "/keys/undo", { prefix: wide, from: "filled", dryRun: true }),
   { ...largeTxn, name: "POST /api/v1/txn with a large result" },
   { ...unread(largeTxn), name: "POST /api/v1/txn with a large result, never read" },
   post(100, "/apply", { setup: largestSetup(), dryRun: true, prune: true }),
-  post(40, "/previews/{preview}/copy", { prefix: wide, deleteAdded: true, dryRun: true }),
+  slow(post(40, "/previews/{preview}/copy", { prefix: wide, deleteAdded: true, dryRun: true })),
   post(40, "/previews/{deletion}/undelete", { dryRun: true, limit: 1_000 }),
 ];
 
@@ -245,9 +254,9 @@ const pages: readonly Load[] = [
   get(100, "/ui/keys?prefix=/large/&view=flat"),
   get(100, "/ui/keys?prefix=/registry/&view=flat&find=web&values&sort=size"),
   get(200, "/ui/key?k=/versions", "/ui/key?k=/large/medium/20"),
-  unread(get(400, "/ui/key/value?k=/versions")),
+  slow(unread(get(400, "/ui/key/value?k=/versions"))),
   editor,
-  unread(editor),
+  slow(unread(editor)),
   get(100, "/ui/key/history?k=/versions"),
   get(100, "/ui/key/restore?k=/versions&rev={versions}"),
   get(100, "/ui/keys/delete?prefix=/registry/"),
@@ -275,7 +284,7 @@ const pages: readonly Load[] = [
   get(100, "/ui/metrics", "/ui/doctor"),
   get(100, "/ui/help?find=restore", "/ui/help/flags"),
   unread(get(200, "/ui/snapshots/{snapshot}/content")),
-  get(24, "/ui/restore?source=deletion&wait"),
+  slow(get(24, "/ui/restore?source=deletion&wait")),
   get(100, "/ui/restore/{preview}?prefix=/registry/&flat&unchanged"),
   get(100, "/ui/restore/{preview}/key?k=/versions", "/ui/restore/{preview}/value?k=/versions"),
   get(40, `/ui/restore/{preview}/copy?prefix=${wide}&newer=delete`),
@@ -304,11 +313,16 @@ const txnForm = (): Fields =>
 
 const forms: readonly Load[] = [
   submit(100, "/key/preview", editedValue),
-  submit(100, "/key/revise", editedValue),
-  submit(8, "/keys/import/preview", () => ({ file: new File([importFile()], "keys.ndjson") })),
+  slow(submit(100, "/key/revise", editedValue)),
+  fromPage("/key/new", submit(100, "/key/preview", editedValue)),
+  fromPage(
+    "/key/new",
+    submit(100, "/key/save", () => ({ key: "/saved", base: "invalid", value: document(1_000_000) })),
+  ),
+  slow(submit(8, "/keys/import/preview", () => ({ file: new File([importFile()], "keys.ndjson") }))),
   submit(40, "/keys/copy/preview", () => ({ selection: `prefix=${copied}`, to: "/copy/" })),
   submit(40, "/keys/rename/preview", () => ({ selection: "prefix=/large/", to: "/renamed/" })),
-  submit(40, "/keys/undo", () => ({ prefix64: base64(wide), from: "filled", to: "now", undo: "all" })),
+  slow(submit(40, "/keys/undo", () => ({ prefix64: base64(wide), from: "filled", to: "now", undo: "all" }))),
   submit(100, "/txn", () => ({
     "success-0-kind": "put",
     "success-0-key": "/form",

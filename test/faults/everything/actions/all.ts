@@ -26,6 +26,7 @@ import { renewRevokedCertificate } from "./renewal";
 import * as restarts from "./restarts";
 import { revokeCredentials } from "./revocation";
 import * as safeguards from "./safeguards";
+import * as setupFile from "./setup-file";
 import * as slowReaders from "./slow-readers";
 import * as snapshots from "./snapshots";
 import { reclaimSpace } from "./space";
@@ -147,6 +148,8 @@ export const actions: Readonly<Record<string, Action>> = {
   "roll-back-in-power-cut": volumes.rollBackInPowerCut,
   "undelete-keys": undeleteKeys,
   "write-objects": writeObjects,
+  "remove-user-and-roll-back": setupFile.removeUserAndRollBack,
+  "abandon-setup-edit": setupFile.abandonSetupEdit,
 };
 
 export const actionNames = Object.keys(actions);

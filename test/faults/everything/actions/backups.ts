@@ -5,7 +5,7 @@ import { pick } from "../draw";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
-import { takeOverSetupFile } from "./setup-file";
+import { drawMembers, rollOut } from "./setup-file";
 
 /** Waits until no unencrypted file is being written any more, and then requires all new files to be encrypted. */
 async function requireEncryption({ schedule, plainData, journal }: World): Promise<void> {
@@ -26,33 +26,24 @@ export const changeRecipients: Action = {
 
 /** The recipients are replaced with a command, and the setup file that still lists the old ones is edited elsewhere. */
 async function editOutdatedFile(world: World): Promise<void> {
-  const { schedule, secrets, operator, journal } = world;
-  const member = operator.anyMember();
-  const { schedule: stored, recipients } = await journal.until("the status is known", () =>
-    schedule.status(false),
-  );
+  const { schedule, secrets, journal } = world;
+  const majority = drawMembers(world).slice(1);
+  const status = () => journal.until("the status is known", () => schedule.status(false));
+  const { schedule: stored, recipients = [] } = await status();
   const { when, ...settings } = stored!;
-  const restartWith = async (maxAge: string) => {
-    const backup = { ...settings, schedule: when, maxAge, recipients };
-    await restart(world, member, [
-      `--apply-file=${secrets.write("backup.yaml", JSON.stringify({ backup }))}`,
-    ]);
-    return journal.until("the setup file is applied", async () => {
-      const status = await schedule.status(false);
-      return status.schedule?.maxAge === maxAge && status;
-    });
-  };
-  await takeOverSetupFile(world, member);
-  await restartWith("26h");
+  const backup = { ...settings, schedule: when, recipients };
+  await rollOut(world, majority, { backup });
   const key = secrets.newAgeKey();
   await schedule.set([key]);
-  const found = (await restartWith("27h")).recipients?.join();
+  await rollOut(world, majority, { backup: { ...backup, maxAge: "27h" } });
+  await journal.until("the edit is applied", async () => (await status()).schedule?.maxAge === "27h");
+  const found = (await status()).recipients?.join();
   journal.check(
     "removed access stays removed",
     found === key.recipient ? [] : [`backups are encrypted to ${found}`],
   );
   await schedule.set([key]);
-  await restart(world, member);
+  for (const member of majority) await restart(world, member);
 }
 
 /** The change is taken back while the backup for it is being uploaded, after some of the log has been archived. */

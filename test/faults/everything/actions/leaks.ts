@@ -5,135 +5,101 @@ import type { Setup } from "../../../../src/service/setup/setup";
 import { revocationList } from "../../../../src/transport/tls/test-support";
 import type { ClusterMember } from "../../../tools/cluster";
 import { GrpcClient } from "../../../tools/grpc-client";
-import { shuffled } from "../draw";
 import { secureUrl } from "../members";
 import { newSecret } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
-import { takeOverSetupFile } from "./setup-file";
-
-interface Login {
-  readonly name: string;
-  readonly password: string;
-}
+import { checkLogin, drawMembers, type Login, newLogin, rollOut, tryOnMinority } from "./setup-file";
 
 /** As if an outdated copy were from before authentication was enabled. */
 const open: Setup = { authentication: false };
 
-async function restartWithFile(
-  world: World,
-  member: ClusterMember,
-  logins: readonly Login[],
-  more: Setup = {},
-): Promise<void> {
-  const { secrets, journal } = world;
-  const users = logins.map(({ name, password }) => ({
-    name,
-    passwordFile: secrets.write(`${member.name}-${name}`, password),
-  }));
-  const path = secrets.write(`${newSecret()}.yaml`, JSON.stringify({ users, ...more }));
-  await restart(world, member, [`--apply-file=${path}`]);
-  await journal.until(`${member.name} applies its setup file`, async () =>
-    member
-      .server!.log()
-      .split("\n")
-      .some((line) => line.includes(path) && /(applied|skipping) the setup file/.test(line)),
-  );
-}
-
-async function checkRejected({ journal, operator }: World, login: Login): Promise<void> {
-  const reply = await journal.until(`the password of ${login.name} is accepted or rejected`, async () => {
-    const client = new GrpcClient(operator.anyMember().clientUrl);
-    const one = await client.unary(Auth.method.authenticate, login).finally(() => client.close());
-    return (one.ok || one.text.includes("authentication failed")) && one;
-  });
-  journal.check(
-    "removed access stays removed",
-    reply.ok ? [`the leaked password of ${login.name} works`] : [],
-  );
-}
-
-/** Changes access outside the file, and then edits the file, rolls it back, and edits an outdated copy. */
+/** Changes access outside the file. Then edits the file twice, and starts a member with an outdated copy. */
 async function editAfterChanges(
   world: World,
-  member: ClusterMember,
+  majority: ClusterMember[],
   outdated: ClusterMember,
-  login: Login,
 ): Promise<void> {
   const { operator, journal, pod } = world;
+  const login = newLogin(world);
   const apply = (setup: Setup, more = {}) => operator.send("POST", "/apply", { setup, ...more });
-  const issuer = (name: string, rules: Record<string, string>, audience = name) => ({
+  const issuer = (name: string, rules: Record<string, string>) => ({
     name: `${login.name}-${name}`,
     url: pod.issuer.url,
-    audience: `${login.name}-${audience}`,
+    audience: `${login.name}-${name}`,
     rules: Object.entries(rules).map(([group, user]) => ({ group, user })),
   });
   const role = (access: "read" | "readwrite") => ({
     name: login.name,
     permissions: [{ key: "listed", access }],
   });
-  const roles = [role("read")];
-  const issuers = [issuer("kept", { a: "root", b: "root", c: "root" }), issuer("deleted", { a: "pod" })];
-  await restartWithFile(world, member, [login], { roles, issuers });
+  const fileWith = (rules: Record<string, string>, access: "read" | "readwrite"): Setup => ({
+    users: [login],
+    roles: [role(access)],
+    issuers: [issuer("kept", rules), issuer("deleted", { a: "pod" })],
+  });
+  const first = fileWith({ a: "root", b: "root", c: "root" }, "readwrite");
+  await rollOut(world, majority, first);
   const narrowed = { b: "pod", added: "pod", c: "root" };
   await apply({ issuers: [pod.issuer, issuer("kept", { a: "root", ...narrowed })] }, { prune: true });
-  await apply({ roles: [role("readwrite")] });
+  await apply({ roles: [role("read")] });
   await operator.remove(`/users/${login.name}`);
-  const edited = [issuer("kept", { b: "root", c: "root" }), issuer("renamed", { a: "pod" }, "deleted")];
-  await restartWithFile(world, member, [], { roles, issuers: edited });
-  await restartWithFile(world, member, [login], { roles, issuers: edited });
-  const newest = issuer("kept", { newest: "pod", b: "root", c: "root" });
-  await restartWithFile(world, member, [login], { roles, issuers: edited.with(0, newest) });
-  await restartWithFile(world, outdated, [], { ...open, roles, issuers: edited });
-  await checkRejected(world, login);
-  // The file with the newest rule waits, because the issuer lacks a rule that was removed outside the file.
-  for (const setup of [{ roles }, { issuers: [pod.issuer, issuer("kept", narrowed)] }]) {
-    const { changes } = (await apply(setup, { dryRun: true, prune: "issuers" in setup })) as {
-      changes: object[];
-    };
-    journal.check(
-      "removed access stays removed",
-      changes.map((one) => `the edit needs ${JSON.stringify(one)}`),
-    );
-  }
+  await rollOut(world, majority, fileWith({ b: "root", c: "root" }, "readwrite"));
+  await rollOut(world, majority, fileWith({ newest: "pod", b: "root", c: "root" }, "readwrite"));
+  await tryOnMinority(world, outdated, { ...first, ...open });
+  await checkLogin(world, login, "rejected");
+  const setup = { roles: [role("read")] };
+  const issuers = { issuers: [pod.issuer, issuer("kept", narrowed)] };
+  const changesFor = async (one: Setup, prune: boolean) =>
+    ((await apply(one, { dryRun: true, prune })) as { changes: { details: object[] }[] }).changes;
+  const changes = [...(await changesFor(setup, false)), ...(await changesFor(issuers, true))];
+  // The rule that the file has dropped admits nobody. It stays, so that its clients do not match a later one.
+  const isExpected = Bun.deepEquals(
+    changes.map(({ details }) => details),
+    [[{ field: "rule", before: 'group "a" as ""' }]],
+  );
+  journal.check(
+    "removed access stays removed",
+    isExpected ? [] : [`the edit needs ${JSON.stringify(changes)}`],
+  );
   await apply({ issuers: [pod.issuer] }, { prune: true });
   await operator.remove(`/roles/${login.name}`);
 }
 
-/** Tries a new password on one member, reverts it, and rolls it out from another. Then only `tried` gets a newer one. */
+/** Tries a new password on one member, reverts it, and rolls it out. Then only that member gets a newer one. */
 async function rollOutAfterTrial(
   world: World,
-  tried: ClusterMember,
-  other: ClusterMember,
+  majority: ClusterMember[],
   login: Login,
+  other: Login,
 ): Promise<void> {
-  const changed = { ...login, password: newSecret() };
-  await restartWithFile(world, other, [login]);
-  for (const one of [changed, login]) await restartWithFile(world, tried, [one]);
-  for (const member of [other, tried]) await restartWithFile(world, member, [changed]);
-  await checkRejected(world, login);
-  await restartWithFile(world, tried, [{ ...login, password: newSecret() }]);
+  const [changed, newer] = [newSecret(), newSecret()].map((password) => ({ ...login, password })) as [
+    Login,
+    Login,
+  ];
+  const tried = majority[0]!;
+  await tryOnMinority(world, tried, { users: [changed, other] });
+  await checkLogin(world, changed, "rejected");
+  await rollOut(world, [tried], { users: [login, other] });
+  await rollOut(world, majority.toReversed(), { users: [changed, other] });
+  await tryOnMinority(world, tried, { users: [newer, other] });
+  await checkLogin(world, changed, "accepted");
 }
 
 /** Both actions are calm, because a member that crashes restarts without their flags. */
 export const outdatedSetupFile: Action = {
   isCalm: true,
   async run(world) {
-    const { members, operator, rng } = world;
-    const [first, second] = shuffled(rng, members.serving) as [ClusterMember, ClusterMember];
-    const newLogin = (): Login => ({ name: `listed-${rng.below(1_000_000)}`, password: newSecret() });
-    const [reset, deleted] = [newLogin(), newLogin()];
-    await takeOverSetupFile(world, first);
-    await restartWithFile(world, first, [reset]);
-    await rollOutAfterTrial(world, first, second, reset);
-    await operator.send("POST", "/apply", { setup: { users: [deleted] } });
+    const { operator } = world;
+    const [outdated, ...majority] = drawMembers(world);
+    const [reset, deleted] = [newLogin(world), newLogin(world)];
+    await rollOut(world, majority, { users: [reset, deleted] });
     await operator.remove(`/users/${deleted.name}`);
-    await restartWithFile(world, second, [reset, deleted], open);
-    await restartWithFile(world, first, [{ ...reset, password: newSecret() }, deleted]);
-    for (const login of [reset, deleted]) await checkRejected(world, login);
-    await operator.remove(`/users/${reset.name}`);
-    await editAfterChanges(world, first, second, newLogin());
-    for (const member of [first, second]) await restart(world, member);
+    await rollOutAfterTrial(world, majority, reset, deleted);
+    await tryOnMinority(world, outdated, { users: [reset, deleted], ...open });
+    for (const login of [reset, deleted]) await checkLogin(world, login, "rejected");
+    await editAfterChanges(world, majority, outdated);
+    for (const member of world.members.serving) await restart(world, member);
   },
 };
 

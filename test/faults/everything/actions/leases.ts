@@ -40,8 +40,10 @@ async function deleteAndRestore(world: World, key: string, lease: string): Promi
     await operator.call("DELETE", `/kv/${key}`, { at });
     const visitor = new Visitor(secureUrl(at), secrets.root.tls);
     const preview = await visitor.get(`/ui/key/restore?k=${key}&rev=${revision}`);
-    const { text } = await visitor.submit(preview.form("/ui/key/save"));
-    if (!text.includes("Created at revision")) throw new Error(text);
+    // A double click: both requests must show the result of the one write.
+    const form = preview.form("/ui/key/save");
+    const pages = await Promise.all([visitor.submit(form), visitor.submit(form)]);
+    for (const { text } of pages) if (!text.includes("Created at revision")) throw new Error(text);
   });
 }
 

@@ -52,15 +52,16 @@ export const startTestCluster: Action = {
   async run(world) {
     const { schedule, journal, destinations, members } = world;
     const off = "--backup-schedule=off";
-    const all = members.serving;
-    for (const member of all) {
+    const majority = members.serving.slice(1);
+    for (const member of majority) {
+      if (member !== majority[0]) await journal.linger(2_000);
       const isScheduled = (await schedule.status(false)).schedule;
       journal.check("mistake has no effect", isScheduled ? [] : [`backups are off without ${member.name}`]);
       await restartWith(world, member, [off]);
     }
     await journal.until("backups are off", async () => !(await schedule.status(false)).schedule);
     await schedule.set(schedule.keys!);
-    for (const member of all) await restartWith(world, member, []);
+    for (const member of majority) await restartWith(world, member, []);
     const source = await copyBackups(world, scratchDir("drill"));
     const flags = [...source, ...destinations.flags(), `--restore-identity-file=${schedule.keys![0]!.file}`];
     // Without the flag it is a rehearsal, which must outlast production's lease.

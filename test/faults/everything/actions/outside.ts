@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { messageOf } from "../../../../src/base/errors";
 import { choose, viaCommand, viaRest } from "../change";
 import { backupConditions } from "../checks/alarms";
-import { clearlyOverdueMs, reportedAgeMs } from "../checks/backup-age";
+import { clearlyOverdueMs } from "../checks/backup-age";
 import { pick, shuffled } from "../draw";
 import { type Trouble, type TroubleKind, troubleKinds } from "../outside/trouble";
 import type { Action, World } from "../world";
@@ -121,7 +121,7 @@ export const lagArchive: Action = {
         if (((await backupAge.check()).get(destination) ?? 0) > clearlyOverdueMs)
           journal.count("statuses checked while the archive was minutes behind");
       const silent = (await schedule.status(false)).destinations.filter(
-        (one) => reportedAgeMs(one) === undefined,
+        (one) => one.recoveryPointAgeMs === undefined,
       );
       journal.check(
         "age of the backups is true",

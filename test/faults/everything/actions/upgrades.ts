@@ -1,10 +1,10 @@
-/** Data and backups that an earlier release has written. The seed's cluster has none, so another one runs beside it. */
+/** Data and backups that the last release has written. The seed's cluster has none, so another one runs beside it. */
 import { join } from "node:path";
 import { newestLevel } from "../../../../src/base/feature-level";
 import type { BackupStatusJson } from "../../../../src/rest/operations/backups";
 import type { OverviewJson } from "../../../../src/rest/operations/overview";
 import { type ClusterMember, listed, startCluster } from "../../../tools/cluster";
-import { ensureReleased, lastLowerRelease, releases } from "../../../tools/released";
+import { ensureReleased, releasedLevel } from "../../../tools/released";
 import { newManagedCluster } from "../../../tools/managed-cluster";
 import { RestoreClient } from "../../../tools/restores";
 import { startKeelson } from "../../../tools/server";
@@ -14,11 +14,7 @@ import { newName } from "../scratch";
 import type { AgeKey } from "../secrets";
 import type { Action, World } from "../world";
 import { restart } from "./restarts";
-
-/** The last release that did not record which recipients a setup file listed. */
-export const ensureEarlierRelease = (): string => ensureReleased("0.5.0");
-/** The last release whose clusters 0.5.0 can join. Later ones have a higher feature level. */
-export const ensureJoinableRelease = (): string => ensureReleased("0.6.0");
+import { inEffect } from "./setup-file";
 
 const startTimeoutMs = 60_000;
 
@@ -33,10 +29,14 @@ async function withSetupFile(
   const logFile = `${options.dataDir}-${newName("start")}.log`;
   const server = await startKeelson({ ...options, flags, logFile, readyTimeoutMs: startTimeoutMs });
   try {
-    await journal.until("the setup file is applied", () =>
-      /(applied|skipping) the setup file/.test(server.log()),
-    );
-    await use(new RestoreClient(server.url));
+    const api = new RestoreClient(server.url);
+    await journal.until("the setup file is in effect", async () => {
+      const { conditions = [] } = await api.ok<OverviewJson>("GET", "/overview");
+      const own = conditions.find(({ name }) => name === "setup-file");
+      if (!inEffect.test(own?.text ?? "")) throw new Error(JSON.stringify(own));
+      return true;
+    });
+    await use(api);
   } finally {
     await server.stop();
   }
@@ -44,7 +44,7 @@ async function withSetupFile(
 
 const statusOf = (api: RestoreClient) => api.ok<BackupStatusJson>("GET", "/backups/status");
 
-/** The recipients are replaced under 0.5.0. The file still lists the old ones at a recovery and an upgrade, and at a later edit. */
+/** The recipients are replaced under the release. The file still lists the old ones at a recovery and an upgrade, and at a later edit. */
 export const upgradeWithOutdatedFile: Action = {
   async run(world) {
     const { secrets, journal } = world;
@@ -60,7 +60,7 @@ export const upgradeWithOutdatedFile: Action = {
       () => [edited(current), edited(leaked)],
       () => [edited(leaked, secrets.newAgeKey())],
     ]);
-    await withSetupFile(world, setup, { dataDir, executable: ensureEarlierRelease() }, async (api) => {
+    await withSetupFile(world, setup, { dataDir, executable: ensureReleased() }, async (api) => {
       await api.ok("PUT", "/backups/schedule", {
         when: "@yearly",
         to: [to],
@@ -104,7 +104,7 @@ export const rollBackFileAfterUpgrade: Action = {
       });
       return status.destinations[0]!.newest!;
     };
-    const released = { executable: ensureEarlierRelease() };
+    const released = { executable: ensureReleased() };
     const { name } = await backUpWith([first], released);
     await backUpWith([second], released);
     for (const key of [second, current]) await backUpWith([key]);
@@ -123,10 +123,10 @@ export const rollBackFileAfterUpgrade: Action = {
   },
 };
 
-/** A member applies a forced recovery under 0.5.0, which does not know that some times are lost. Then it is upgraded. */
+/** A member applies a forced recovery under the release. After its upgrade, it must refuse the lost times. */
 export const upgradeAfterForce: Action = {
   async run({ journal }) {
-    const cluster = await startCluster({ size: 1, kind: "keelson", executable: ensureJoinableRelease() });
+    const cluster = await startCluster({ size: 1, kind: "keelson", executable: ensureReleased() });
     try {
       const [forced, joiner] = [cluster.members[0]!, await cluster.newMember()];
       await new RestoreClient(forced.clientUrl).ok("PUT", "/kv/key", "old");
@@ -136,7 +136,7 @@ export const upgradeAfterForce: Action = {
       const lostAt = new Date().toISOString();
       await forced.start({ begin: ["--force-new-cluster"] }, startTimeoutMs);
       const begin = ["--name", joiner.name, "--join", forced.clientUrl];
-      await joiner.start({ begin, executable: ensureEarlierRelease() }, startTimeoutMs);
+      await joiner.start({ begin }, startTimeoutMs);
       await journal.until("the new member votes", async () =>
         (await listed(joiner)).every(({ learner }) => !learner),
       );
@@ -154,8 +154,6 @@ export const upgradeAfterForce: Action = {
   },
 };
 
-const heldLevel = releases[lastLowerRelease].featureLevel;
-
 /** The seed's cluster is already at the newest level. The member must work, and the status must say that the hold is too late. */
 export const holdLevelTooLate: Action = {
   async run(world) {
@@ -165,7 +163,7 @@ export const holdLevelTooLate: Action = {
       async () => (await operator.overview()).featureLevel === newestLevel,
     );
     const member = pick(world.rng, members.serving);
-    await restart(world, member, [`--hold-feature-level=${heldLevel}`]);
+    await restart(world, member, [`--hold-feature-level=${releasedLevel}`]);
     await journal.until("the status says that the hold is too late", async () =>
       (await operator.overview()).conditions?.some(
         ({ name, text }) => name === "feature-level" && text.includes("no longer possible"),
@@ -181,7 +179,7 @@ export const holdAndReleaseLevel: Action = {
   async run(world) {
     const { journal, rng } = world;
     const cluster = await newManagedCluster({ size: 3 });
-    const held = { env: { KEELSON_HOLD_FEATURE_LEVEL: String(heldLevel) } };
+    const held = { env: { KEELSON_HOLD_FEATURE_LEVEL: String(releasedLevel) } };
     const levelAt = async ({ clientUrl }: ClusterMember) =>
       (await new RestoreClient(clientUrl).ok<OverviewJson>("GET", "/overview")).featureLevel;
     const startAgain = async (member: ClusterMember, options = {}): Promise<void> => {
@@ -193,16 +191,16 @@ export const holdAndReleaseLevel: Action = {
       for (const member of cluster.members) await cluster.launch(member, held);
       await cluster.voters();
       const [last, ...others] = shuffled(rng, cluster.members) as [ClusterMember, ...ClusterMember[]];
-      await journal.until("the held level is reached", async () => (await levelAt(last)) === heldLevel);
+      await journal.until("the held level is reached", async () => (await levelAt(last)) === releasedLevel);
       for (const member of others) await startAgain(member);
       await choose(world, "what happens to the last holder", [
         () => cluster.wipe(last).then(() => startAgain(last, held)),
-        () => startAgain(last, { ...held, executable: ensureReleased(lastLowerRelease) }),
+        () => startAgain(last, { ...held, executable: ensureReleased() }),
       ])();
       // The leader checks the level every second.
       await journal.linger(2_000);
       const level = await levelAt(last);
-      journal.check("a held level does not rise", level === heldLevel ? [] : [`the level is ${level}`]);
+      journal.check("a held level does not rise", level === releasedLevel ? [] : [`the level is ${level}`]);
       await startAgain(last);
       await journal.until("the level rises", async () => (await levelAt(last)) === newestLevel);
     } finally {

@@ -7,7 +7,7 @@ import type { Calendar } from "../../../tools/calendar";
 import type { Destinations } from "../destinations";
 import type { Epoch } from "../epoch";
 import type { Journal } from "../journal";
-import { type DestinationJson, healthyIn, type Schedule } from "../schedule";
+import { healthyIn, type Schedule } from "../schedule";
 import { clockErrorMs, type Restorable } from "./restorable";
 
 /** With the log archived every second, a loss of this much is about twice what the status may tolerate. */
@@ -24,10 +24,6 @@ interface Reach {
   readonly revision: number;
   readonly untilMs: number;
 }
-
-/** Releases up to 0.5.0 do not report the age. */
-export const reportedAgeMs = (claim: DestinationJson): number | undefined =>
-  (claim as { recoveryPointAgeMs?: number }).recoveryPointAgeMs;
 
 export class BackupAge {
   #writes: Write[] = [];
@@ -77,7 +73,7 @@ export class BackupAge {
       ages.set(claim.destination, ageMs);
       const untrue = {
         "is up to date": upToDate.includes(claim) && ageMs > clearlyOverdueMs,
-        "has a younger recovery point": ageMs > (reportedAgeMs(claim) ?? Infinity) + clockErrorMs,
+        "has a younger recovery point": ageMs > (claim.recoveryPointAgeMs ?? Infinity) + clockErrorMs,
         "is archived beyond it":
           (lost?.atMs ?? Infinity) < Date.parse(claim.archivedUntil ?? "") - clockErrorMs,
       };
