@@ -26,6 +26,8 @@ test.each<[string, VoterSite[], boolean | undefined]>([
   ["a member now runs in a container", [at("a", "1", "")], false],
   ["a member has left its container", [at("c", "3")], false],
   ["no site was recorded", [at("d", "4"), at("e", "5"), down("f")], false],
+  ["no site was recorded, and only the leader responds", [at("d", "4"), down("e"), down("f")], undefined],
+  ["only a voter without a recorded site responds", [down("a"), down("b"), at("d", "4")], undefined],
   ["only the site of a copied member was recorded", [at("a", "7"), at("d", "4"), at("e", "5")], true],
   ["the same, while a member is down", [at("a", "7"), at("d", "4"), down("e")], undefined],
   ["the others of a moved member do not respond", [at("a", "7"), down("b"), down("c")], undefined],

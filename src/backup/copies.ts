@@ -28,7 +28,7 @@ export interface VoterSite {
 
 /**
  * Whether the cluster runs on copies of the data directories that made these records. One voter that is where it was shows
- * that the others have only moved. Undefined if that voter may be among those that have not responded.
+ * that the others have only moved. Undefined if a voter that has not responded could change the answer.
  */
 export function runsOnCopies(all: readonly Progress[], voters: readonly VoterSite[]): boolean | undefined {
   const isKnown = ({ member }: VoterSite) =>
@@ -38,8 +38,12 @@ export function runsOnCopies(all: readonly Progress[], voters: readonly VoterSit
     site === undefined || all.some((one) => isAt(one, member, site));
   const responding = voters.filter(({ hasResponded }) => hasResponded);
   const moved = responding.filter(isKnown);
-  if (responding.some(hasStayed) || moved.length === 0) return false;
-  return responding.length === voters.length || isMajority(moved.length, voters.length) || undefined;
+  if (responding.some(hasStayed)) return false;
+  const isEnough = (some: readonly VoterSite[]) =>
+    responding.length === voters.length || isMajority(some.length, voters.length);
+  if (moved.length > 0) return isEnough(moved) ? true : undefined;
+  // This also delays the first record until it has a majority's sites. With fewer, one move would look like a copy.
+  return isEnough(responding) ? false : undefined;
 }
 
 function isAt({ directories, machines }: Progress, member: string, { directory, machine }: Site): boolean {

@@ -207,7 +207,7 @@ test("members that move one at a time keep their series, but copies of all of th
       await commandOn(await cluster.leader(), `ctl move-leader ${member.name}`);
       return (await cluster.leader()) === member;
     });
-    expect((await commandOn(member, "backup now")).code).toBe(0);
+    expect(await commandOn(member, "backup now")).toMatchObject({ code: 0 });
   }
   await cluster.stop();
   cluster.members.forEach(copyDirectory);

@@ -113,7 +113,7 @@ export class SimulatedBackups {
         askSites: async () =>
           member.state.cluster.configuration().voters.map((id) => ({
             member: hexId(id),
-            hasResponded: id === member.id,
+            hasResponded: true,
             site: id === member.id ? { directory: host.name, machine: "" } : undefined,
           })),
         pin: () => snapshotOf(member),

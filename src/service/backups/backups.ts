@@ -482,7 +482,9 @@ export class Backups {
   /** Archives the rest of the log before the member stops. */
   async stop(): Promise<void> {
     if (this.#scheduler === undefined) return;
-    await Promise.race([this.#scheduler.answer("archive"), this.parts.member.pause(stopTimeoutMs)]);
+    // A follower refuses.
+    const archived = Promise.allSettled([this.#scheduler.answer("archive")]);
+    await Promise.race([archived, this.parts.member.pause(stopTimeoutMs)]);
   }
 
   get recipients(): readonly string[] {

@@ -2,8 +2,16 @@ import { expect, test } from "bun:test";
 import { create } from "@bufbuild/protobuf";
 import { Cluster } from "../../../test/sim/cluster";
 import { thisMember } from "../../api/caller";
+import { Catalog } from "../../backup/catalog";
+import type { VoterSite } from "../../backup/copies";
 import { Destinations } from "../../backup/destinations";
-import { backupScheduleKind, scheduleName, storedRecipients } from "../../state/backup-records";
+import { TestCluster } from "../../backup/test-support";
+import {
+  backupScheduleKind,
+  scheduleName,
+  storedProgress,
+  storedRecipients,
+} from "../../state/backup-records";
 import { checkSchedule } from "../../config/backups/schedule";
 import { newestLevel } from "../../base/feature-level";
 import { silentLogger } from "../../base/log";
@@ -101,4 +109,52 @@ test("a follower stores the recipients from its restore if the leader does not",
   new Scheduler({ member, ...ports, pin: unused, count() {} }, { catalog: unused }).tick();
   clock.run(1_000);
   expect(storedRecipients(cluster.leader().state.namedRecords)).toEqual(["later"]);
+});
+
+/** A leader of three whose voters report the directories in `directories`. The others do not respond. */
+function leaderWithSites(directories: Map<string, string>) {
+  const cluster = new Cluster(3, 1).start();
+  const { clock } = cluster;
+  const member = cluster.leader();
+  const { store } = new TestCluster();
+  const record = { schedule: checkSchedule({ when: "@yearly", to: [store.destination] }), setAtMs: 0 };
+  clock.settle(
+    new RecordService(member).put(backupScheduleKind, scheduleName, record, { caller: thisMember }),
+  );
+  const siteOf = (name: string): VoterSite => {
+    const directory = directories.get(name);
+    if (directory === undefined) return { member: name, hasResponded: false };
+    return { member: name, hasResponded: true, site: { directory, machine: "" } };
+  };
+  const ports = {
+    clock,
+    rng: new SeededRng(1),
+    askSites: async () => ["a", "b", "c"].map(siteOf),
+    pin: () => new Promise<never>(() => {}),
+    log: silentLogger,
+    count() {},
+  };
+  const scheduler = new Scheduler({ member, ...ports }, { catalog: () => new Catalog(store) });
+  const recorded = () => storedProgress(member.state.namedRecords, store.destination)?.directories;
+  return { cluster, member, scheduler, recorded };
+}
+
+test("the first record waits for the sites of a majority, and the other sites follow within two ticks", () => {
+  const directories = new Map([["a", "1"]]);
+  const { cluster, scheduler, recorded } = leaderWithSites(directories);
+  scheduler.tick();
+  cluster.clock.run(5_000);
+  expect(recorded()).toBeUndefined();
+  directories.set("b", "2");
+  expect(cluster.until(recorded)).toEqual({ a: "1", b: "2" });
+  directories.set("c", "3");
+  cluster.clock.run(2_100);
+  expect(recorded()).toEqual({ a: "1", b: "2", c: "3" });
+});
+
+test("a leader that is replaced before it may write says so, instead of reporting no destinations", () => {
+  const { cluster, member, scheduler } = leaderWithSites(new Map([["a", "1"]]));
+  const answer = scheduler.answer("back-up").catch((error: unknown) => error);
+  cluster.clock.settle(member.priority.moveForOperator(cluster.followers()[0]!.id));
+  expect(cluster.clock.settle(answer)).toMatchObject({ refusal: "leaderChanged" });
 });

@@ -54,7 +54,7 @@ interface SiteCheck {
   /** When the first check of this term started. */
   readonly startedAtMs: number;
   readonly done: Promise<void>;
-  repeatAtMs: number;
+  isRunning: boolean;
 }
 
 export interface SchedulerParts {
@@ -124,12 +124,12 @@ export class Scheduler {
     }
   }
 
-  /** Asks where the voters run, at the start of a term and then every few seconds, so that a move is soon recorded. */
+  /** Asks where the voters run. Each tick repeats this, so that a new voter or a move is recorded before the next move. */
   #checkSites(): Promise<void> {
     const { member, clock, rng, askSites } = this.parts;
     const { term } = member.view;
     const last = this.#siteCheck;
-    if (last?.term === term && clock.monotonicMs() < last.repeatAtMs) return last.done;
+    if (last?.term === term && last.isRunning) return last.done;
     const startedAtMs = last?.term === term ? last.startedAtMs : clock.monotonicMs();
     const run = async (): Promise<void> => {
       this.#voters = await askSites();
@@ -140,10 +140,8 @@ export class Scheduler {
       this.#clearedTerm = term;
       this.tick();
     };
-    const done = run().finally(() => {
-      check.repeatAtMs = clock.monotonicMs() + (this.#clearedTerm === term ? askIntervalMs : 0);
-    });
-    const check = { term, startedAtMs, done, repeatAtMs: Infinity };
+    const done = run().finally(() => void (check.isRunning = false));
+    const check = { term, startedAtMs, done, isRunning: true };
     this.#siteCheck = check;
     return done;
   }
@@ -184,6 +182,8 @@ export class Scheduler {
       await this.#checkSites();
       if (this.#clearedTerm !== member.view.term) await member.pause(tickMs);
     }
+    // A former leader has no runners, and its empty response would mean that no backups are scheduled.
+    if (!member.view.isLeader || this.#clearedTerm !== member.view.term) throw refuse("leaderChanged");
     this.tick();
     const asked = [...this.#runners].filter(([destination]) => destination === (only ?? destination));
     const refused = this.#refusals().filter(({ destination }) => destination === (only ?? destination));
