@@ -13,6 +13,7 @@ import {
   mebibyte,
   snapshotsReleased,
   snapshotsRequested,
+  sourceFlags,
   SourceLink,
   Writer,
 } from "./slow-source";
@@ -22,7 +23,7 @@ const quotaBytes = 64 * mebibyte;
 
 /** An etcd at 70 % of its quota. */
 async function fullEtcd(stage: Stage, start: typeof startEtcd) {
-  const etcd = await stage.own(start({ flags: [`--quota-backend-bytes=${quotaBytes}`] }));
+  const etcd = await stage.own(start({ flags: sourceFlags(quotaBytes) }));
   const source = stage.client(etcd.url);
   await fill(source, 0.7 * quotaBytes);
   return { etcd, source };

@@ -4,7 +4,15 @@ import { untilCondition } from "../../tools/conditions";
 import { until } from "../../tools/until";
 import { etcdReleases } from "../migration/etcd-releases";
 import { enableAuth, Stage } from "../migration/support";
-import { fill, fourMbitPerSecond, mebibyte, snapshotsRequested, SourceLink, Writer } from "./slow-source";
+import {
+  fill,
+  fourMbitPerSecond,
+  mebibyte,
+  snapshotsRequested,
+  sourceFlags,
+  SourceLink,
+  Writer,
+} from "./slow-source";
 import {
   addReader,
   expectInSync,
@@ -27,7 +35,7 @@ test.concurrent.each(etcdReleases.filter(([release]) => ["3.4", "3.7"].includes(
   async (_release, startEtcd) => {
     await using stage = new Stage();
     const startBusy = async () => {
-      const etcd = await stage.own(startEtcd({ flags: [`--quota-backend-bytes=${quotaBytes}`] }));
+      const etcd = await stage.own(startEtcd({ flags: sourceFlags(quotaBytes) }));
       const client = stage.client(etcd.url, root);
       await addReader(client, "eve");
       await enableAuth(client, root.password);

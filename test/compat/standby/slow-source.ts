@@ -9,6 +9,12 @@ import { bytes, type Stage } from "../migration/support";
 export const mebibyte = 1024 ** 2;
 export const fourMbitPerSecond = 500_000;
 
+/** Without fsync, because a stall of the shared disk makes etcd time out, which would count as a refused write. */
+export const sourceFlags = (quotaBytes: number) => [
+  `--quota-backend-bytes=${quotaBytes}`,
+  "--unsafe-no-fsync",
+];
+
 export class SourceLink {
   private constructor(
     private readonly network: Network,
