@@ -64,12 +64,12 @@ const live = {
   updatedAtWallMs: Date.now(),
   /** False until the first message of a stream is shown. That one has all cells, whether they changed or not. */
   highlightsChanges: false,
-  /** The status and message with which the server has refused the last update. */
+  /** The status and message of the last live update that the server rejected. */
   refusal: undefined,
   wasUpdated: false,
 };
 
-/** Further requests would be denied too, and would only fill the audit log. */
+/** After a 401 or 403, further requests would also be denied and would only fill the audit log. */
 const isDenied = () => [401, 403].includes(live.refusal?.status);
 
 function setConnection(state, text) {
@@ -113,9 +113,9 @@ document.addEventListener("htmx:after:request", (event) => {
   const isUpdate = sourceElement === live.stream || sourceElement === live.poll;
   if (!live.stream || (response.status !== 401 && (!isUpdate || response.status < 400))) return;
   const title = find("#problem .notice-title", new DOMParser().parseFromString(text, "text/html"));
-  // Without the console's message, the error comes from a proxy.
+  // An error response without the console's error message comes from a proxy.
   live.refusal = title ? { status: response.status, message: title.textContent } : undefined;
-  // What the page shows is gone, such as a job after a restart. The page itself says how to continue.
+  // The displayed resource is gone, such as a job after a restart. The reloaded page explains how to continue.
   if (live.refusal?.status === 404 && live.wasUpdated) reloadUnlessEdited();
   if (!isDenied()) return;
   if (!sourceElement.matches("form")) event.preventDefault();
@@ -127,7 +127,7 @@ document.addEventListener("htmx:config:request", (event) => {
 onRequestOf("#updates-stream, #updates-poll", "htmx:error", () => isDenied() || (live.refusal = undefined));
 
 find("#stale-sign-in")?.addEventListener("click", ({ currentTarget: link }) => {
-  // Scripts change the URL of some pages, such as that of a paused watch.
+  // Read the URL at click time, because scripts change it on some pages, such as a paused watch.
   link.search = `${new URLSearchParams({ to: location.pathname + location.search })}&ended`;
   if (hasInput) link.target = "_blank";
 });
@@ -184,7 +184,7 @@ onRequestOf("#updates-poll", "htmx:after:request", ({ ctx }) => {
 document.addEventListener("htmx:sse:after:message", ({ detail }) => {
   updateReceived();
   const { event, data } = detail.message;
-  // The new process may have another version.
+  // The restarted server may run a different version.
   if (event === "boot" && isRestart(root.dataset.boot, data)) reloadUnlessEdited();
   if (!event) setTimeout(() => (live.highlightsChanges = true), 50);
 });
@@ -219,7 +219,7 @@ function isRestart(before, now) {
   return now !== before && now.split("-")[0] === before.split("-")[0];
 }
 
-/** Whether the page has the only copy of some input. A restart loses the server's steps and refused forms. */
+/** Whether the page holds the only copy of user input. A server restart loses stored steps and rejected forms. */
 let hasInput =
   new URLSearchParams(location.search).has("step") || find(".refusal, [aria-invalid=true]") !== null;
 find("main").addEventListener("input", () => (hasInput = true));
@@ -318,7 +318,8 @@ find("a[data-back]")?.addEventListener("click", (event) => {
 // Browsers cannot go back to the response to a POST, so replace this history entry with the form's page.
 if (root.dataset.postedFrom) history.replaceState(null, "", root.dataset.postedFrom);
 
-// Ignore a double click. It would cancel the first request, and a member that removes itself cannot answer the second.
+// Ignore the second click of a double click. It would cancel the first request, and a member that is removing itself
+// cannot answer a second request.
 const doubleClickMs = 1_000;
 const submittedAt = new WeakMap();
 document.addEventListener("submit", (event) => {

@@ -163,7 +163,7 @@ if (find("#watch-poll")) {
   find("#pause").addEventListener("click", () => {
     watch.isPaused = !watch.isPaused;
     showPause();
-    // Edited as text, because URLSearchParams would encode the other parameters differently.
+    // Edit the query as a string, because URLSearchParams would encode the other parameters differently.
     const search = location.search.replace(/&(?:paused|scan)=\d+/g, "");
     history.replaceState(null, "", search + (watch.isPaused ? `&paused=${watch.shownRevision}` : ""));
   });

@@ -21,7 +21,7 @@ upload?.addEventListener("submit", (event) => {
   request.addEventListener("loadend", () => {
     button.disabled = false;
     if (request.status === 200) return location.assign(request.responseURL);
-    // The page stays, because a new one would not have the chosen file.
+    // Show the error in place, because loading a new page would clear the selected file.
     const reasons = request.response ? all("#problem p, .problem", request.response) : [];
     const lines = reasons.map((line) => line.textContent);
     state.classList.add("problem");

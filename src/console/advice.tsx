@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Tells the console's users what failed and what to do. It replaces the default advice, which is for REST clients. */
+/** Tells console users what failed and what to do. Replaces the default advice, which is written for REST clients. */
 import { type Problem, type ProblemKind, problemKinds } from "../api/http/problem";
 import { QuotaError, type RefusalName } from "../base/errors";
 import { NoticeBox } from "./components/boxes";

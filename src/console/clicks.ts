@@ -87,7 +87,7 @@ export class Clicks {
   }
 }
 
-/** Why a step cannot be replayed. It is judged by its text, because members record and exchange only that. */
+/** Why a step cannot be replayed. Decided from the command text, which is all that members record and exchange. */
 function obstacleTo(command = ""): string | undefined {
   if (/^(?:#.*)?$/.test(command)) return "This step has no CLI equivalent. Perform it in the console.";
   const unquoted = command.replace(/\\.|\$'(?:\\.|[^'\\])*'|'[^']*'/g, "");

@@ -255,7 +255,7 @@ export class Console implements PathHandler {
     const request = this.#renderer.request(visit, parameters);
     const result = visit.isAuthenticated ? this.#renderer.results.of(request) : {};
     const content = result.step?.content ?? (await page.render(request));
-    // A page that has blocked the event loop has also delayed the polls, but the status bar needs a recent status.
+    // Rendering may have blocked the event loop and delayed the status polls. The status bar needs a recent status.
     await status.refresh(stripAgeMsMax);
     if (page.audited === true && !("title" in content))
       audit.record(visit.call, requestEvent(visit.node, auditedRoute("GET", visit.path)));

@@ -19,7 +19,7 @@ function sectionAt({ target }: PageRequest): Section {
   return (findPage(path) ?? findAction(path))?.route.section ?? "overview";
 }
 
-/** `refused` is the error of a rejected form, if the page to which it returned has failed too. */
+/** `refused` is the error of a rejected form. It is set if the page that contains the form also failed to render. */
 export function errorPage(
   problem: Problem,
   request: PageRequest,
@@ -29,7 +29,7 @@ export function errorPage(
   const { title } = problemKinds[problem.kind];
   const { requestId, nowMs } = request;
   const before = pageBefore(request);
-  // After a refusal, the Referer is this failing page, so Back would not help.
+  // After a rejected form, the Referer is this same failing page, so a Back link would not help.
   const back = before !== undefined && refused === undefined && request.mayOpen(before) ? before : undefined;
   const section = sectionAt(request);
   const lacksToken = problem.kind === "forbidden" && problem.details.fix === undefined;

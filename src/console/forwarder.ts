@@ -19,7 +19,7 @@ import { Query } from "./query";
 import type { Visit } from "./visit";
 
 const actionTimeoutMs = 30_000;
-/** Larger forms are imports, whose preview any member can make. */
+/** Only imports have larger forms, and any member can build an import preview. */
 const forwardedFormBytesMax = 8 * 1024 ** 2;
 /** The headers that pages and actions read. Cookies and credentials stay with the first member. */
 const headerNames = [
@@ -106,15 +106,15 @@ export class Forwarder {
     try {
       return actor && (await this.#forward(actor, visit, new Uint8Array(0)));
     } catch (error) {
-      // Only the result is lost, and the page says so.
+      // Render the page locally. Only the action's result is lost, and the page reports that.
       if (error instanceof StoreError) return undefined;
       throw error;
     }
   }
 
   /**
-   * Resolves with undefined if this member must answer itself. A form goes to the member that rendered it, which has its
-   * plan and knows whether it was sent before.
+   * Resolves with undefined if this member must handle the request itself. A form is forwarded to the member that
+   * rendered it, because that member has the form's plan and can detect a resubmission.
    */
   async action(visit: Visit, action: Action, form: Form, body: Uint8Array): Promise<Answer | undefined> {
     if (!mayForward(visit) || action.permission === "open") return undefined;
@@ -193,7 +193,8 @@ export class Forwarder {
         identify: async () => this.#callerOf(request.caller),
         forwarded: { isSignedIn },
       });
-      // No page of a job or preview is streamed. For a result, the first member then renders the page itself.
+      // Streamed responses cannot be forwarded. Job and preview pages are never streamed. If a page with an action's
+      // result is streamed, the forwarding member renders that page itself.
       if (typeof body === "function") throw refuse("responseTooLarge");
       return { status, headers, body: Buffer.from(body).toBase64() };
     } finally {

@@ -1,6 +1,6 @@
 /**
- * What the console keeps in memory between two requests of a user. Only this member has such an item, so its id begins
- * with the member's prefix, and a restart loses it.
+ * In-memory state that the console keeps between a user's requests. Items exist only on this member, so their ids
+ * start with the member's prefix, and they are lost on restart.
  */
 import { randomBytes } from "node:crypto";
 
@@ -26,7 +26,7 @@ export class KeptItems<Item> {
     private readonly onEvicted?: (id: string) => void,
   ) {}
 
-  /** Returns the item's id, or undefined if it does not fit. `user` is undefined for a caller who has not signed in. */
+  /** Returns the item's id, or undefined if it does not fit. `user` is undefined if the caller is not signed in. */
   keep(item: Item, bytes: number, user: string | undefined, nowMs: number): string | undefined {
     if (bytes > this.limits.bytesMax) return undefined;
     const id = `${this.ownPrefix}-${randomBytes(12).toString("base64url")}`;
@@ -46,7 +46,7 @@ export class KeptItems<Item> {
     this.#kept.delete(id);
   }
 
-  /** Drops the oldest items of the user with the most, so that one user cannot push out the items of others. */
+  /** Evicts the oldest items of the user with the highest usage, so that one user cannot displace others' items. */
   #evictAbove(totalMax: number, sizeOf: (kept: Kept<Item>) => number): void {
     const sum = (entries: readonly [string, Kept<Item>][]) =>
       entries.reduce((total, [, kept]) => total + sizeOf(kept), 0);

@@ -1,4 +1,4 @@
-/** Leases in the command history. A replayed grant gets another ID, so later steps must use that one. */
+/** Leases in the command history. A replayed grant returns a new lease ID, which later steps must use. */
 import { hex16 } from "../base/ids";
 
 /** A script line that runs `grant` and stores the new lease ID in a variable named after the original ID. */
@@ -8,10 +8,13 @@ export function grantStep(grant: { readonly text: string }, id: bigint): string 
 
 const grants = /^lease_([\da-f]{16})=/gm;
 const shellParts = /\\[^]|\$'(?:\\[^]|[^'\\])*'|'[^']*'|[^'\\$]+/g;
-/** The places in which commands name a lease. An ID within a key or value is the user's data. */
+/** Matches lease IDs in commands. An ID inside a key or value is user data and must not be replaced. */
 const uses = /(--lease=|lease revoke |"lease":"|^'lease\(.*\) \S+ ")([\da-f]{1,16})\b/gi;
 
-/** Returns a function for the commands of a script, in order. It replaces the IDs of the leases that these grant. */
+/**
+ * Returns a function to call on each command of a script, in order. The function replaces the ID of each lease that
+ * the script has granted with the variable that holds the new ID.
+ */
 export function leaseRenamer(): (command: string) => string {
   const granted = new Set<string>();
   return (command) => {

@@ -85,7 +85,7 @@ export class LivePages {
   /** Renders the `<Live>` elements of a page with this caller's permissions. Undefined if the page is not live. */
   async #render(target: string, call: Call, origin: string): Promise<readonly LiveCell[] | undefined> {
     using _polls = this.options.services.status.keepFresh();
-    // Unless a stream is open, the status may be stale: at the first update, or in a polling tab.
+    // The status may be stale if no stream is open, which is the case on the first update and for a tab that polls.
     await this.options.services.status.refresh(stripAgeMsMax);
     const strip = this.#strip();
     if (target === stripTarget) return strip.cells;

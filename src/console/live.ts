@@ -156,7 +156,7 @@ export class LiveRooms {
 
   #update(room: Room): Promise<void> {
     room.rendering ??= this.#render(room)
-      // The browsers reconnect, and get the error as the response. An open stream could not tell them.
+      // An open stream cannot report the error, so close the streams. Browsers reconnect and get an error response.
       .catch(() => room.watchers.forEach((watcher) => watcher.end()))
       .finally(() => {
         room.rendering = undefined;

@@ -25,7 +25,7 @@ export const isSecure = (url: string): boolean => url.startsWith("https:");
 const valueOf = ({ settings }: Model, flag: string): string | undefined =>
   settings.find(({ name }) => name === flag)?.value;
 
-/** One line of a shell command for each setting. */
+/** The flags for a member's start command, one line per setting. */
 export function memberFlags(model: Model, name: string, clientUrl: string, peerUrl: string): string[] {
   const lines = inheritedSettings(model.settings).map(({ name: flag, value }) => {
     if (value === "true") return `--${flag}`;

@@ -6,7 +6,7 @@ import type { Query } from "./query";
 /** Any request may end in a whole document, with the menu and the status bar. */
 const documentBytes = mediumRequestBytes;
 
-/** `keptBytes` is the size of the step or refused form that the page shows. */
+/** `keptBytes` is the size of the stored step or rejected form that the page shows (see `forms/results.ts`). */
 export function pageMemoryBytes({ memory }: Page, query: Query, keptBytes = 0): number {
   return Math.max(documentBytes, bytesNeeded(memory, query), parsedBodyFactor * keptBytes);
 }

@@ -122,7 +122,7 @@ export type Outcome =
       /** The user to sign in after the action. Set only if the form contained that user's password. */
       readonly signIn?: string | undefined;
       readonly cookies?: readonly string[];
-      /** Shown instead of the page `to`, without a further request. For a member that is about to exit. */
+      /** Rendered in the response instead of redirecting to `to`, for example when the member is about to exit. */
       readonly lastPage?: PageContent;
     }
   /** Nothing was changed, and the next step is shown, such as a preview or a conflict. */
@@ -161,6 +161,6 @@ export interface Action {
   readonly streamed?: boolean;
   /** May throw Problems and StoreErrors. The browser then returns to the form (`refusal.ts`). */
   run(request: PostRequest): Outcome | Promise<Outcome>;
-  /** Renders the step that showed this form again, from its fields. Needed if a restart would otherwise lose the input. */
+  /** Rebuilds the step that contained this form from the posted fields. Needed if a restart would lose the input. */
   review?(request: PostRequest): Promise<PageContent>;
 }

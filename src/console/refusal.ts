@@ -1,4 +1,4 @@
-/** A form that was not accepted. The browser returns to it, with the input and the reason (`forms/refill.tsx`). */
+/** Rejected form submissions. The browser returns to the form, with the input and the error (`forms/refill.tsx`). */
 import { Problem, problemOf } from "../api/http/problem";
 import { StoreError } from "../base/errors";
 
@@ -7,7 +7,7 @@ export const secretFields: ReadonlySet<string> = new Set(["password", "repeated"
 
 export interface Refusal {
   readonly problem: Problem;
-  /** The form's own action. */
+  /** The form's `action` attribute, even if a button's `formaction` was used. */
   readonly action: string;
   /** The posted fields, without secrets and files. */
   readonly entries: readonly (readonly [name: string, value: string])[];
@@ -17,7 +17,7 @@ export interface Refusal {
 
 /** Input that the user must correct. */
 export class FieldProblem extends Problem {
-  /** `fields` has the message for each wrong field, by its name. `refused` is the refusal that the input has caused. */
+  /** `fields` maps the name of each invalid field to its message. `refused` is the underlying error, if any. */
   constructor(
     readonly fields: Readonly<Record<string, string>>,
     readonly refused?: Problem,
@@ -36,7 +36,7 @@ export function checkFields(messages: Readonly<Record<string, string | undefined
   if (wrong.length > 0) throw new FieldProblem(Object.fromEntries(wrong));
 }
 
-/** Shows what `work` refuses at this field. Outages and missing permissions are not the fault of a field. */
+/** Runs `work` and reports its input errors on the field `name`. Outages and permission errors are rethrown as is. */
 export async function atField<Result>(name: string, work: () => Result | Promise<Result>): Promise<Result> {
   try {
     return await work();
@@ -48,7 +48,7 @@ export async function atField<Result>(name: string, work: () => Result | Promise
   }
 }
 
-/** The member cannot tell whether a form was sent before, so the user must send it again knowingly. */
+/** The member cannot tell whether the form was already submitted, so the user must check and resubmit it. */
 export class UnknownForm extends Problem {
   constructor() {
     super("conflict", "The member that showed this form has restarted or is unreachable.", {

@@ -39,7 +39,7 @@ interface DocumentOptions {
 }
 
 export class Renderer {
-  /** Actions add to these, and pages use them. */
+  /** State that actions write and pages read. */
   readonly clicks: ClicksBySession;
   readonly results: Results;
   readonly sentForms: SentForms;
@@ -132,7 +132,7 @@ export class Renderer {
     const showsCluster =
       visit.isAuthenticated && problem.kind !== "forbidden" && problem.kind !== "unauthorized";
     const doneId = /(?:^|&)done=([\w-]+)/.exec(visit.target.query)?.[1];
-    // The page of a refused form may fail too. The error page must still show the form's result.
+    // The page that contains a rejected form may also fail. The error page must still show the form's result.
     const result = showsCluster ? this.results.done(doneId, request) : {};
     const content = errorPage(problem, request, visit.node.method === "POST", result.refusal?.problem);
     const headers = adviceHeaders(problem);

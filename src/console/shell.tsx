@@ -38,7 +38,9 @@ interface ShellInput {
   /** Undefined if the user is not allowed to see the cluster status. */
   readonly view: ClusterView | undefined;
   readonly bootId: string;
-  /** Set if this page is the response to a POST, which a link cannot repeat. It is the URL of the form's page. */
+  /**
+   * The URL of the page with the form. Set only if this page is the response to a POST, which a link cannot repeat.
+   */
   readonly postedFrom?: string | undefined;
 }
 
@@ -151,7 +153,7 @@ export function document(input: ShellInput): Html {
   return new Html(`<!doctype html>${markup.text}`, markup.cells);
 }
 
-/** `console.client.js` shows it when updates fail, and fills in the reason. */
+/** `console.client.js` shows this banner when live updates fail, and fills in the reason. */
 function StaleBanner({ request, view, path }: Parameters<typeof OtherConsoles>[0]): Html {
   return (
     <div id="stale" class="stale" role="alert" hidden>

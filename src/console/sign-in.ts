@@ -24,8 +24,8 @@ export class SignIn {
   ) {}
 
   /**
-   * Sets the caller of the visit, from its session or else from the credentials that REST accepts. Throws a `Problem` if
-   * there is none. The sign-in page needs no caller.
+   * Sets the caller of the visit, from its session or else from the credentials that REST accepts. Throws a `Problem`
+   * if there is no caller. The sign-in page needs no caller.
    */
   async authenticate(visit: Visit): Promise<void> {
     if (visit.path === loginPath) return;
@@ -85,7 +85,7 @@ export class SignIn {
   }
 }
 
-/** Whether to redirect to the sign-in page. Scripts, and requests with an Authorization header, get status 401 instead. */
+/** Whether to redirect to the sign-in page. Scripts and requests with an Authorization header get a 401 instead. */
 export function needsSignIn(visit: Visit, { kind }: Problem): boolean {
   const isScript = visit.isBackground && !isInPlaceSubmission(visit);
   const hasCredentials = visit.node.header("authorization") !== undefined;

@@ -76,7 +76,7 @@ export function redirect(to: string, cookie?: string): Answer {
   return { status: 303, headers, body: "" };
 }
 
-/** Whether htmx has submitted a form (`<Form inPlace>`). It is also true after that request was redirected. */
+/** Whether the request is an htmx form submission (`<Form inPlace>`), or follows a redirect from one. */
 export function isInPlaceSubmission({ node }: Visit): boolean {
   return /^form(?:#|$)/.test(node.header("hx-source") ?? "");
 }

@@ -83,7 +83,10 @@ export function isLocalUrl(url: string): boolean {
   return url.startsWith("http") && isLoopbackUrl(url);
 }
 
-/** Names for new members. Removed members count, because their data directories may still exist under their names. */
+/**
+ * Names for new members. The numbering includes removed members, whose data directories may still exist under their
+ * names.
+ */
 export function freeNames({ members, removedMembers }: ClusterView, count: number): string[] {
   const taken = new Set(members.map(({ name, expectedName }) => name || expectedName));
   let number = members.length + removedMembers;

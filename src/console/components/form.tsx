@@ -7,7 +7,7 @@ import { type Child, classNames, type Html } from "../html";
 import type { PageRequest } from "../page";
 import { secretFields } from "../refusal";
 
-/** By default htmx shows the problem of an error page. When the server sends the form again, it overrides this. */
+/** By default, htmx swaps in the error page's `#problem` element. A response with the refilled form overrides this. */
 function inPlaceAttributes(url: string): Record<string, string> {
   return {
     "hx-post": url,
@@ -50,7 +50,7 @@ export function Form({
     >
       <input type="hidden" name="form-token" value={request.formToken} />
       <input type="hidden" name="form-id" value={request.newFormId()} />
-      {/* Identifies the form to refill after a refusal, even if a button's `formaction` was used. */}
+      {/* Identifies the form to refill if the request is rejected, even if a button's `formaction` was used. */}
       <input type="hidden" name="form-action" value={`/ui${action}`} />
       {children}
       {inPlace === true && <div class="form-outcome" role="alert" />}
@@ -260,7 +260,10 @@ export function TextField({
   );
 }
 
-/** A hidden field with the version that the user is editing. A refused form keeps it, so conflicts are still detected. */
+/**
+ * A hidden field with the version being edited. Its value survives a rejected submission, so conflicts are still
+ * detected.
+ */
 export function DraftBase({ name, value }: { readonly name: string; readonly value: string | number }): Html {
   return <input type="hidden" name={name} value={value} data-draft />;
 }

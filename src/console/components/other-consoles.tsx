@@ -7,7 +7,7 @@ import type { Html } from "../html";
 import type { StoreAccess } from "../page";
 import { nameOf } from "../words";
 
-/** Completes a sentence that ends in "on". `path` is the page to open there. */
+/** Completes a sentence such as "Open this page on ...". `path` is the page to open on the other member. */
 export function OtherConsoles({
   request,
   view: { members, self },
@@ -17,7 +17,7 @@ export function OtherConsoles({
   readonly view: Pick<ClusterView, "members" | "self">;
   readonly path: string;
 }): Html {
-  // With listeners for HTTP, the advertised URLs serve only gRPC.
+  // If HTTP has separate listeners, the advertised client URLs serve only gRPC.
   const others = request.services.status.hasHttpListeners ? [] : members;
   const links = others.flatMap((member) => {
     const url = member.clientUrls.find(

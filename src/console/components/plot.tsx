@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
  * Line plots as SVG. The y axis starts at zero and has four grid lines. Lines have gaps where values are missing,
- * and are named below, with their last values. The plot stretches with the browser window, but the text keeps its size.
+ * and a legend below shows their names and last values. The plot scales with the window, but the text does not.
  */
 import { marks as markBits } from "../../service/status/series";
 import type { Child, Html } from "../html";

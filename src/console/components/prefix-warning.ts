@@ -1,4 +1,4 @@
-/** Points out a typed prefix that is valid, but probably not the one that was meant. */
+/** Warns about an entered prefix that is valid but probably a mistake. */
 import { fromBinaryString } from "../../base/bytes";
 import { wildcardWarning } from "../../base/text/wildcard";
 import { plainLine } from "../../values/visible";

@@ -142,7 +142,7 @@ export function Bytes({
 }: {
   readonly of: Uint8Array;
   readonly bytesMax?: number;
-  /** Whether the bytes are a part of a longer text, so that a space at either end is an ordinary one. */
+  /** Whether the bytes are an excerpt of a longer text. If so, leading and trailing spaces are not highlighted. */
   readonly excerpt?: boolean;
 }): Html {
   if (of.length === 0) return <span class="unknown">empty</span>;

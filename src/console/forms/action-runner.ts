@@ -1,4 +1,7 @@
-/** Runs the action of a posted form: checks its CSRF token, runs it once, records what it did, and leads to the next page. */
+/**
+ * Runs the action of a posted form: checks the CSRF token, runs the action once, records the change, and redirects to
+ * the next page.
+ */
 import type { Answer } from "../../api/http/answer";
 import { Problem } from "../../api/http/problem";
 import { requestEvent } from "../../transport/http/access/audit-event";
@@ -21,7 +24,9 @@ import type { Response } from "./sent-forms";
 export type Posted = Pick<PostRequest, "form" | "pieces">;
 type Done = Extract<Outcome, { kind: "done" }>;
 
-/** Identifies a form with its input. It covers the CSRF token, so only the session that sent the form can repeat it. */
+/**
+ * Identifies a form and its input. The key covers the CSRF token, so only the original session can repeat the form.
+ */
 export function runKeyOf({ path }: Visit, { form }: Posted): Promise<string> {
   return form.digest().then((digest) => `${path} ${digest}`);
 }
@@ -37,7 +42,7 @@ export class ActionRunner {
 
   async answer(visit: Visit, found: Match<Action>, posted: Posted): Promise<Answer> {
     const { route: action } = found;
-    // A sign-in starts a new session, so after Back its form has the token of the previous one.
+    // Signing in starts a new session, so after Back the sign-in form still has the previous session's CSRF token.
     const repeatsSignIn = visit.path === loginPath && this.renderer.isSignedIn(visit);
     if (!repeatsSignIn && !isFormOf(visit.session, posted.form.text("form-token"))) {
       throw new Problem("forbidden", "The form does not belong to the current session.", {
@@ -51,7 +56,8 @@ export class ActionRunner {
     const key = await runKeyOf(visit, posted);
     const earlier = sentForms.find(key);
     if (earlier !== undefined) return (await earlier).answer;
-    // Jobs, previews and plans do not survive a restart, so their forms cannot run twice: the action rejects them.
+    // Jobs, previews and plans do not survive a restart, so a form that refers to one cannot run twice: its action
+    // rejects the unknown ID.
     const needsItem = namesItem(visit.target.path) || posted.form.has("plan");
     if (!sentForms.knows(id) && !needsItem) return this.#askAgain(visit, found, posted);
     return (await sentForms.track(id, key, this.#run(visit, found, posted))).answer;
@@ -95,7 +101,7 @@ export class ActionRunner {
     return this.renderer.document(visit, request, content, { section });
   }
 
-  /** An action that has ended its own session shows its notice at once, because the next page would be the sign-in. */
+  /** If an action ended its own session, shows its notice in the response, since a redirect would lead to sign-in. */
   #withLastPage(visit: Visit, outcome: Done, wasSignedIn: boolean): Done {
     const { needsUser, needsToken } = this.options.access;
     const isSignedOut =

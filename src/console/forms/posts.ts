@@ -18,7 +18,7 @@ import { consolePath, isInPlaceSubmission, openPage, redirect, type Visit } from
 import { type ActionRunner, type Posted, runKeyOf } from "./action-runner";
 
 const bodyBytesMaxDefault = 512 * 1024;
-/** The size limit for the forms of callers who have not been admitted. */
+/** The maximum form size for callers that have not passed a permission check. */
 const openBodyBytesMax = 64 * 1024;
 
 type FormLimits = Pick<Action, "permission" | "memory" | "bodyBytesMax" | "streamed">;
@@ -41,15 +41,15 @@ export class Posts {
     const { route: action } = found;
     this.permissions.check(visit.call, action);
     const { body, ...posted } = await this.#read(visit, action);
-    // Permissions may have changed during the waits.
+    // Permissions may have changed while the request was waiting and its body was being read.
     this.permissions.check(visit.call, action);
     const forwarded = body && (await this.forwarder.action(visit, action, posted.form, body));
     return forwarded ?? this.runner.answer(visit, found, posted);
   }
 
   /**
-   * Returns the first response to a repeated form. The first run may have ended the session, for example by changing
-   * the user's own password, so the repeat is no longer authenticated.
+   * Returns the original response for a resubmitted form. The first submission may have ended the session, for example
+   * by changing the user's own password, in which case the resubmission is not authenticated.
    */
   async earlierAnswer(visit: Visit): Promise<Answer | undefined> {
     const form = await this.#formOf(visit);
@@ -90,7 +90,7 @@ export class Posts {
     return this.renderer.results.keep({ refusal }, from, user, this.wallMs());
   }
 
-  /** The form of a request that has failed. If it has not been read yet, it is read only if it is small. */
+  /** The form of a failed request. A body that has not been read yet is read only if it is small. */
   async #formOf(visit: Visit): Promise<Form | undefined> {
     const isSmall = announcedBodyBytes(visit.node) <= openBodyBytesMax;
     if (!this.#forms.has(visit) && isSmall) {
@@ -104,7 +104,7 @@ export class Posts {
     return this.#forms.get(visit);
   }
 
-  /** `body` is absent if it is a streamed file. */
+  /** `body` is absent if the request body is a streamed file. */
   async #read(visit: Visit, action: FormLimits): Promise<Posted & { readonly body?: Uint8Array }> {
     const { node } = visit;
     this.#forms.set(visit, undefined);

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** Puts the input of a refused form back into its page, with the reason. So no page has to do that itself. */
+/** Refills a rejected form with the submitted input and shows the error, so that individual pages do not have to. */
 import { ProblemAdvice, ProblemBox, reasonOf } from "../advice";
 import { escapeText, Html } from "../html";
 import type { PageContent } from "../page";
@@ -47,7 +47,7 @@ function layoutOf({ text }: Html, form: string, messages: ReadonlyMap<string, st
     hasForm: false,
     hasOutcome: false,
     wrongFields: new Set<string>(),
-    /** The positions of the disclosures that contain the form or a wrong field. */
+    /** The indexes of the `<details>` elements that contain the form or an invalid field. */
     opened: new Set<number>(),
   };
   const enclosing: number[] = [];
@@ -78,7 +78,7 @@ function layoutOf({ text }: Html, form: string, messages: ReadonlyMap<string, st
   return layout;
 }
 
-/** Hidden fields other than a `DraftBase` are left alone, because they belong to what the page shows now. */
+/** Restores the submitted values. Hidden fields other than `DraftBase` are skipped: they describe the current page. */
 function restoreInput(rewriter: HTMLRewriter, form: string, { entries, formId }: Refusal): void {
   // The rewriter reads and writes attributes as they are in the markup, so the values must be escaped.
   const posted = Map.groupBy(entries, ([name]) => name);
@@ -95,7 +95,7 @@ function restoreInput(rewriter: HTMLRewriter, form: string, { entries, formId }:
         if (nameOf(input) === "form-id") input.setAttribute("value", formId);
         if ((type === "hidden" && !input.hasAttribute("data-draft")) || type === "file") return;
         if (type === "checkbox" || type === "radio") {
-          // Browsers do not send a box that is not checked.
+          // Browsers do not submit unchecked checkboxes.
           const values = valuesOf(input) ?? (type === "checkbox" ? [] : undefined);
           if (values !== undefined) toggle(input, "checked", values.includes(input.getAttribute("value")!));
           return;
@@ -107,7 +107,7 @@ function restoreInput(rewriter: HTMLRewriter, form: string, { entries, formId }:
     .on(`${form} textarea`, {
       element(area) {
         const value = next(area);
-        // HTML ignores a line end directly after the opening tag.
+        // HTML parsers ignore a newline directly after the opening tag.
         if (value !== undefined) area.setInnerContent(`\n${value}`, { html: true });
       },
     })
@@ -120,7 +120,7 @@ function restoreInput(rewriter: HTMLRewriter, form: string, { entries, formId }:
     .on("[autofocus]", { element: (element) => void element.removeAttribute("autofocus") });
 }
 
-/** Puts each message behind the first control with its name, and focuses the first of these. */
+/** Inserts each message after the first control with the matching name, and focuses the first invalid control. */
 function markFields(
   rewriter: HTMLRewriter,
   form: string,

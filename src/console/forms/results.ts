@@ -1,6 +1,7 @@
 /**
- * Stores the result of an action for the page to which the browser is redirected. So no page is the response to a
- * POST, and Back and reload repeat nothing. The URL names a notice or a refusal in `done`, and a step in `step`.
+ * Stores an action's result for the page that the browser is redirected to (POST/redirect/GET), so that Back and
+ * reload never resubmit a form. The query parameter `done` identifies a notice or a rejected form, and `step`
+ * identifies a `Step`.
  */
 import { storedPageBytesMax } from "../../base/limits";
 import { Html } from "../html";
@@ -14,7 +15,7 @@ import type { Refusal } from "../refusal";
 interface Step {
   readonly content: PageContent;
   readonly section: Section;
-  /** The token in its forms. */
+  /** The CSRF token embedded in the step's forms. */
   readonly formToken: string;
 }
 
@@ -24,7 +25,7 @@ export interface Result {
   readonly step?: Step;
 }
 
-/** A step must outlast an idle session, so that its draft is still there after the sign-in. */
+/** A step must outlive an idle session, so that its draft is still available after the user signs in again. */
 const keptMs = 8 * 3_600_000;
 
 const elsewhere: Notice = {
@@ -75,9 +76,9 @@ export class Results {
     if (/^[\da-f]{8}-[\w-]{16}$/.test(id) && !id.startsWith(this.ownPrefix)) return { notice: elsewhere };
     const kept = this.#kept.find(id, nowMs);
     if (kept === undefined) return {};
-    // A form that was sent after its session had ended has no user. It is shown to the user who signs in.
+    // A form submitted after its session ended has no user, so its result is shown to the user who then signs in.
     if (kept.user === undefined || kept.user === call.caller.user) return kept.item;
-    // The details may contain values, and the link may be shared.
+    // Other users get only the summary: the details may contain stored values, and the link may have been shared.
     const { notice } = kept.item;
     return notice === undefined ? {} : { notice: { tone: notice.tone, text: notice.text } };
   }
@@ -86,7 +87,7 @@ export class Results {
     const kept = this.#kept.find(query.text("step"), nowMs);
     const step = kept?.user === call.caller.user ? kept.item.step : undefined;
     if (step === undefined) return undefined;
-    // The user may have signed in again since.
+    // Update the CSRF token, because the user may have signed in again since the step was rendered.
     const body = new Html(step.content.body.text.replaceAll(step.formToken, formToken));
     return { ...step, content: { ...step.content, body } };
   }

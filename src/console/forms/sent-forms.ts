@@ -1,6 +1,6 @@
 /**
- * Runs a form once, however often it is sent. Each form that this process renders gets an id. The same form with the same
- * input gets the response of its first run.
+ * Deduplicates form submissions. Each form that this process renders gets an id. Resubmitting a form with the same
+ * input returns the response of the first run.
  */
 import { randomBytes } from "node:crypto";
 import type { Answer } from "../../api/http/answer";
@@ -22,7 +22,7 @@ export class SentForms {
   /** The highest serial number of an evicted run. Forms up to it may have run without a record. */
   #forgottenSerial = 0;
 
-  /** An id begins with `ownPrefix`, so that other members forward the form to this one. */
+  /** Form ids start with `ownPrefix`, so that other members forward submissions to this member. */
   constructor(ownPrefix: string) {
     this.#prefix = `${ownPrefix}-${randomBytes(6).toHex()}-`;
   }
@@ -31,7 +31,7 @@ export class SentForms {
     return this.#prefix + ++this.#lastSerial;
   }
 
-  /** Whether this process would know if the form had been sent before. */
+  /** Whether this process can tell if the form with this id has already been submitted. */
   knows(id: string): boolean {
     return this.#serialOf(id) > this.#forgottenSerial;
   }

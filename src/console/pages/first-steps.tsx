@@ -40,7 +40,7 @@ export function FirstSteps({ request }: { readonly request: PageRequest }): Html
   );
 }
 
-/** Suggests the members that an unmanaged cluster lacks for three. A learner has its own next step. */
+/** Suggests growing an unmanaged cluster to three members. Hidden if there is a learner, which has its own prompt. */
 export function MoreMembers({
   view,
   request,

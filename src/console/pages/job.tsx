@@ -43,7 +43,7 @@ const states: Readonly<Record<JobView["state"], Parameters<typeof State>[0]>> = 
 const namedJobsMax = 1_000;
 const jobTitles = new Map<string, string>();
 
-/** Imports, copies and renames are one kind of job, so the action that starts one says which it is. */
+/** Sets a job's title. Imports, copies and renames share one job kind, so the kind cannot determine the title. */
 export function nameJob(id: string, title: string): void {
   remember(jobTitles, namedJobsMax, id, title);
 }

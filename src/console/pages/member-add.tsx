@@ -160,7 +160,7 @@ export const addMember: Page = {
     }
     const next = additionOf(view, query);
     if (!query.has("url") || query.has("edit")) return formContent(request, next, {});
-    // A member that joins has no name until it has caught up.
+    // A joining member has no name until it has caught up.
     const added = memberAt(
       next,
       view.members.filter(({ name, expectedName }) => (name || (expectedName ?? next.name)) === next.name),
@@ -198,12 +198,13 @@ export const doAddMember: Action = {
     const { member } = await services.cluster.memberAdd(
       create(MemberAddRequestSchema, { peerURLs: next.peer.split(","), isLearner }),
     );
-    // A follower can get the leader's response before it has applied the change. Its next page would be "Not found".
+    // A follower can get the leader's response before applying the change. Wait, or the new member's page would show
+    // "Not found".
     await services.browser.confirm();
     services.status.expect(member!.ID, next.name, next.client);
     return {
       kind: "done",
-      // The parameters keep the start command complete if this member restarts.
+      // With these query parameters, the page can show the full start command even after this member restarts.
       to: address(`/ui/members/${hex16(member!.ID)}`, { name: next.name, client: next.client }),
       command: addCommand(request, next).text,
       notice: {

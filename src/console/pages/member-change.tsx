@@ -139,7 +139,7 @@ export async function changeContent(request: PageRequest, given: Choice): Promis
   const title =
     old === undefined ? "Add member" : `${verb === "remove" ? "Remove" : "Replace"} ${nameOf(old)}`;
   const change = changeOf(request, choice);
-  // Live updates must not plan the change, because that asks the quorum guard.
+  // Live updates cover only the status bar. Rendering the page would plan the change, which calls the quorum guard.
   const page = { title, trail, liveFrom: stripTarget };
   if (verb === "remove" || keepsName) return { ...page, body: await previewOf(request, choice) };
   const isEdited = request.query.has("edit");
@@ -183,7 +183,7 @@ export async function runChange(request: PostRequest, choice: Choice): Promise<O
   const problem = nameProblemOf(request, change);
   if (problem !== undefined) throw new Problem("bad-parameter", problem);
   if (isRemoval(change)) checkConfirmation(request, nameOf(choice.old!));
-  // The dry run comes first, because its error is more specific.
+  // Do a dry run first, because its error is more specific.
   checkEffect(request, effectOf(await services.managed.change(change, true)));
   const view = services.status.view(call);
   const [{ text: command }] = changeCommands(request, change);

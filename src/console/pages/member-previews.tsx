@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** What the previews of membership changes have in common. */
+/** Shared parts of the membership change previews. */
 import { Problem } from "../../api/http/problem";
 import { refuse } from "../../base/errors";
 import type { ClusterView } from "../../service/status/cluster-status";
@@ -16,8 +16,8 @@ import { LostQuorum } from "./lost-quorum";
 export const trail = [{ text: "Members", href: "/ui/members" }];
 
 /**
- * What a preview submits, and a link back to the form at `path`. A preview has no fields of that form, because an edit
- * in them would not be submitted.
+ * Shows the values that a preview will submit, and a link back to the form at `path`. The values are read-only,
+ * because edits made in the preview would not be submitted.
  */
 export function Entered({
   facts,
@@ -59,7 +59,7 @@ export function checkConfirmation({ form }: PostRequest, expected: string): void
     throw fieldProblem("confirm", `Type ${expected} to confirm. Nothing was removed.`);
 }
 
-/** Puts what a preview shows into its form, for {@link checkEffect}. */
+/** Embeds the previewed effect in the form, for {@link checkEffect}. */
 export function ShownEffect({ of }: { readonly of: object }): Html {
   return <input type="hidden" name="effect" value={JSON.stringify(of)} />;
 }
@@ -74,7 +74,7 @@ export function checkEffect({ form }: PostRequest, current: object): void {
 
 const lacksQuorum = ({ verdict }: ClusterView): boolean => verdict.kind === "no-quorum";
 
-/** Without a quorum, the page says how to regain it instead of offering a change. */
+/** Wraps a page so that, without a quorum, it explains how to restore the quorum instead of offering a change. */
 export function pageWithQuorum(page: Page): Page {
   return {
     ...page,
@@ -99,7 +99,7 @@ export function pageWithQuorum(page: Page): Page {
   };
 }
 
-/** Refuses at once, because a change that was proposed without a quorum could still be applied later. */
+/** Rejects the action immediately if there is no quorum, because a proposed change could still be applied later. */
 export function actionWithQuorum(action: Action): Action {
   return {
     ...action,

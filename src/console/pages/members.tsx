@@ -23,9 +23,9 @@ import { isManaged, ManagedSection } from "./managed";
 
 const unknown = <span class="unknown">–</span>;
 
-/** What to do before another member is added: replace one that is unreachable, or finish with a learner. */
+/** What to do before adding a member: replace an unreachable member, start an added one, or promote a learner. */
 function nextStepOf(view: ClusterView): { readonly text: string; readonly href: string } | undefined {
-  // Without a leader, the change would fail. Also, a silent member may be healthy, while this member is cut off.
+  // Without a leader, the change would fail. Also, an unreachable member may be healthy, and this one partitioned.
   if (view.leader === undefined) return undefined;
   const silent = view.members.find(isSilent);
   if (silent !== undefined)
@@ -40,7 +40,7 @@ function nextStepOf(view: ClusterView): { readonly text: string; readonly href: 
 
 const isPromotable = (member: MemberView): boolean => member.learner && member.name !== "" && isFresh(member);
 
-/** The button to add a member, and before it the next step if there is one. */
+/** The "Add member" button, preceded by a button for the next step if there is one. */
 export function GrowButton({
   view,
   isMain = true,

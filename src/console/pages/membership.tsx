@@ -98,7 +98,7 @@ const doPromoteMember: Action = {
   },
 };
 
-/** For a member that holds no place, only etcd's removal by id is possible. */
+/** A member that managed mode does not track by name can only be removed by ID, as in etcd. */
 function isRemovedByName({ services: { managed } }: PageRequest, { id }: MemberView): boolean {
   return managed.nameOf(id) !== undefined;
 }

@@ -1,4 +1,4 @@
-/** The name and URLs of a new member in a cluster without managed mode: their defaults and their checks. */
+/** Defaults and validation for the name and URLs of a new member in an unmanaged cluster. */
 import { isPeerUrl } from "../../base/net/peer-url";
 import type { ClusterView, MemberView } from "../../service/status/cluster-status";
 import { isSecure } from "../member-flags";
@@ -7,12 +7,12 @@ import { isLocalUrl, modelUrlsOf, nameOf } from "../words";
 /** `peer` and `client` may list several URLs, separated by commas. */
 export type NewMember = Readonly<Record<"name" | "peer" | "client", string>>;
 
-/** Parses URLs separated by line ends or commas. Also returns what is wrong with them. */
+/** Parses URLs separated by newlines or commas. Also returns the validation error, if any. */
 export function peerUrlsOf(text: string): {
   readonly urls: readonly string[];
   readonly problem: string | undefined;
 } {
-  // The server's flags accept a final slash and any case in the scheme, but MemberAdd does not.
+  // The server's flags accept a trailing slash and a scheme in any case, but MemberAdd does not.
   const urls = (text.match(/[^\s,]+/g) ?? []).map((url) =>
     url.replace(
       /^(https?)(:\/\/[^/]+)\/?$/i,
@@ -28,13 +28,13 @@ export function newMemberOf(name = "", peer = "", client = ""): NewMember {
   return { name: name.trim(), peer: peerUrlsOf(peer).urls.join(), client: peerUrlsOf(client).urls.join() };
 }
 
-/** Port 2379 on the host of the first peer URL, with TLS if this member has it. */
+/** Port 2379 on the host of the first peer URL. Uses TLS if this member does. */
 export function defaultClientUrl(view: ClusterView, [peerUrl = ""]: readonly string[]): string {
   const { protocol, hostname } = URL.parse(peerUrl) ?? { protocol: "http:", hostname: "ADDRESS" };
   return `${isSecure(modelUrlsOf(view, "").clientUrl) ? "https:" : protocol}//${hostname}:2379`;
 }
 
-/** The client URLs of a member, also if it has not started. */
+/** The client URLs of a member, even if it has not started yet. */
 export function clientUrlsOf(view: ClusterView, member: MemberView): string {
   return member.clientUrls.join() || (member.expectedClientUrl ?? defaultClientUrl(view, member.peerUrls));
 }
@@ -49,10 +49,10 @@ export function memberAt({ peer }: NewMember, members: readonly MemberView[]): M
   return members.find(({ peerUrls }) => overlap(peer.split(","), peerUrls));
 }
 
-/** What is wrong with each field. Empty if nothing is. */
+/** The validation error of each invalid field. Empty if all fields are valid. */
 export function problemsOf(next: NewMember, others: readonly MemberView[]): Partial<NewMember> {
   const inUse = (text: string): string | undefined => {
-    // Each machine has its own loopback address.
+    // Loopback URLs on different machines do not conflict.
     const urls = text.split(",").filter((url) => !isLocalUrl(url) || isLocalUrl(next.peer));
     const owner = others.find(({ peerUrls, clientUrls, expectedClientUrl }) =>
       overlap(urls, [

@@ -7,7 +7,7 @@ import type { Child, Html } from "../html";
 import type { PageContent, PageRequest } from "../page";
 import { nameOfId } from "../words";
 
-/** How long a confirmation waits for the leader of a managed cluster to remove this member. */
+/** How long a confirmed removal request waits for the leader of a managed cluster to remove this member. */
 export const removalWaitMs = 15_000;
 
 export function OwnConsoleNotice(properties: Parameters<typeof OtherConsoles>[0]): Html {
@@ -20,7 +20,9 @@ export function OwnConsoleNotice(properties: Parameters<typeof OtherConsoles>[0]
   );
 }
 
-/** The last page of this console. `view` is from before the removal, and `tasks` is what remains to be done. */
+/**
+ * The final page that the removed member serves. `view` predates the removal, and `tasks` lists the remaining work.
+ */
 export function removedContent(
   request: PageRequest,
   view: ClusterView,

@@ -42,7 +42,7 @@ export function pendingRollback({ services, call }: PageRequest, keyBytes: Uint8
   return services.rollbacks.list(call).find((one) => one.key === key);
 }
 
-/** Says in a preview that its write cancels pending rollbacks. `affects` gets keys as binary strings. */
+/** Warns that the previewed write cancels pending rollbacks. `affects` receives keys as binary strings. */
 export function RollbackWarning({
   request: { services, call },
   affects,

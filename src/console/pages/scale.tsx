@@ -74,7 +74,7 @@ export function quorumPreview(
   return { before, after, needed: [], problems: [...problems, ...losses.map((text) => plainText(text))] };
 }
 
-/** The parts of a plan that a confirmation agrees to. */
+/** The parts of a plan that the user confirms. */
 export function effectOf(plan: Omit<ScalePlan, "adds"> & { readonly removesFirst?: boolean }): object {
   return [plan.previousSize, plan.size, plan.removes, plan.removesFirst, plan.isPaused];
 }

@@ -18,7 +18,7 @@ import { ctl as ctlCommand } from "../keys/commands";
 /** A list shows at most this many users or roles, and offers a filter. */
 const rowsMax = 200;
 
-/** The messages for wrong fields, by their names. */
+/** Validation error messages, by field name. */
 export type FieldMessages = Readonly<Record<string, string | undefined>>;
 
 /**

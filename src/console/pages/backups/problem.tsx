@@ -17,7 +17,7 @@ export function backupTimeMs(name: string): number {
 /** Names each backup in `text` by its time, as the list of backups does. */
 export function withBackupTimes(text: string): string {
   return text.replace(mention, (whole, stamp: string, extension: string | undefined) => {
-    // A flag needs the name, and a foreign file may have an impossible date.
+    // Keep the name if it is a flag's argument, or if its date is invalid, as in a file that Keelson did not write.
     if (whole.startsWith("--") || Number.isNaN(backupTimeMs(stamp))) return whole;
     const time = formatTime(backupTimeMs(stamp));
     return `${extension === ".json" ? "the manifest of " : ""}the backup taken at ${time}`;

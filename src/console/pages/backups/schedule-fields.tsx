@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The fields of the backup schedule's form, and what they post. */
+/** The fields of the backup schedule form, and the parsing of their posted values. */
 import { withoutIdentity } from "../../../base/crypto/age/keys";
 import { type Rule, rules } from "../../../config/backups/retention";
 import { type BadSchedule, scheduleTexts, splitDestinations } from "../../../config/backups/schedule";
@@ -17,7 +17,7 @@ export type Values = BackupSchedule & {
 const timings = ["15m", "1h", "6h", "12h", "24h"];
 const ruleLabels = { last: "Latest", hourly: "Hourly", daily: "Daily", weekly: "Weekly", monthly: "Monthly" };
 
-/** A value that was set with the command is offered too, so that saving the form does not change it. */
+/** Includes the current value, which may have been set with the CLI, so that saving the form does not change it. */
 function optionsOf(field: "when" | "logInterval" | "maxAge", usual: readonly string[], current = usual[0]!) {
   return [...new Set([...usual, current])].map((value) => ({
     value,
@@ -105,7 +105,7 @@ export function postedValues(form: Form): Values {
   return {
     when: text("timing") || text("when"),
     to: lines("to").flatMap(splitDestinations),
-    // An empty string would select the default.
+    // An empty string would select the default retention policy.
     keep: kept.map((rule) => `${rule}=${text(`keep-${rule}`)}`).join(",") || "last=0",
     logInterval: text("logInterval"),
     maxAge: text("maxAge"),

@@ -97,7 +97,7 @@ function saveCommands(
   ];
 }
 
-/** Keeps the input, below the schedule that somebody else has saved meanwhile. */
+/** The conflict page: shows the schedule that was saved concurrently, and below it the form with the user's input. */
 function outdated(request: PageRequest, values: Values): Outcome {
   const { schedule, recipients, version } = request.services.backups.local();
   const { title, body: form } = formOf(request, values, version);
@@ -126,7 +126,8 @@ export const saveSchedule: Action = {
   async run(request) {
     const { services, call } = request;
     const { values, version } = posted(request);
-    // Check for a conflict first: a validation error would show the current schedule's options, and could drop the user's.
+    // Check for a conflict first. After a validation error, the form would offer the current schedule's options, which
+    // may not include the ones that the user selected.
     await services.backups.schedule();
     if (services.backups.local().version !== version) return outdated(request, values);
     const before = services.backups.recipients;

@@ -13,7 +13,7 @@ import { plainLine } from "../../../values/visible";
 import type { Range } from "../../../bulk/store";
 import { maySome } from "./rights";
 
-/** What the user types for a prefix. Spaces at its ends need not be typed. */
+/** The text that the user must type to confirm a prefix. Leading and trailing spaces are omitted. */
 const wordOf = (prefix: string): string =>
   plainLine(fromBinaryString(prefix.replace(/^ +|(?<! ) +$/g, ""))) || "all keys";
 

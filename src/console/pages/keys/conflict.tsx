@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The page for a key that somebody else has changed during an edit. It shows both versions, so that none is lost. */
+/** The page for a key that was modified concurrently during an edit. It shows both versions, so neither is lost. */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { isRefusal } from "../../../base/errors";
 import { getKey } from "../../../bulk/store";
@@ -40,7 +40,7 @@ export function changeText(started: bigint, kv: KeyValue | undefined): string {
     : `The key was at revision ${started} when you started editing and is now at revision ${kv.modRevision}.`;
 }
 
-/** A save that has timed out may have been applied. Its repeat then finds its own result. */
+/** Whether the key already matches the draft. This happens on the retry of a save that timed out but was applied. */
 function isSaved(request: PageRequest, draft: Draft, kv: KeyValue): boolean {
   const hasExpiry = draft.ttl === undefined || kv.lease !== 0n;
   const hasRollback = pendingRollback(request, draft.key) !== undefined;

@@ -148,7 +148,7 @@ async function planOf(request: PageRequest, targets: Targets): Promise<Plan> {
   };
 }
 
-/** Returns a test of whether the plan deletes a key that exists, given as a binary string. */
+/** Returns a predicate that reports whether the plan deletes an existing key, given as a binary string. */
 function deletes(
   { services, call }: PageRequest,
   { targets, hits, revision }: Plan,
@@ -165,7 +165,7 @@ function backHref({ keys, prefixes }: Targets): string {
   return prefixes.length === 0 && keys.length === 1 ? keyHref(keys[0]!) : "/ui/keys";
 }
 
-/** The preview of a deletion. `hasMoved` says that keys have changed since an earlier one. */
+/** The preview of a deletion. `hasMoved` is true if the keys have changed since an earlier preview. */
 function planContent(request: PageRequest, plan: Plan, hasMoved = false): PageContent {
   const { targets, count, revision, first, fresh } = plan;
   const all = targets.prefixes.some((prefix) => prefix.length === 0);

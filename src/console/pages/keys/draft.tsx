@@ -13,7 +13,7 @@ import { lineEndsOf, valueOfText } from "../../values/edited-text";
 import { leaseIdOf, ttlOf } from "./lease-input";
 import { base64Url, formBytes, keyTooLong, linkedBytesMax } from "./list-url";
 
-/** The limit is enough for a value of 1 MiB in base64, or as text in which every byte is escaped. */
+/** `bodyBytesMax` is enough for a 1 MiB value in base64, or as text in which every byte is escaped. */
 export const postsDraft = {
   section: "keys",
   permission: "write",
@@ -38,7 +38,7 @@ export interface Draft {
   readonly old: KeyValue | undefined;
 }
 
-/** Reads the draft from a form. To restore a value, the form names its revision, because it may be too large to send. */
+/** Reads the draft from a form. A restore posts the old value's revision, since the value may be too large to post. */
 export async function draftOf(request: PostRequest): Promise<Draft> {
   const { form } = request;
   const key = formBytes(form, "k") ?? form.bytes("key");
@@ -54,10 +54,10 @@ export async function draftOf(request: PostRequest): Promise<Draft> {
   return { key, value, old, base: BigInt(base), started: BigInt(started), hasRollback, ...expiryOf(request) };
 }
 
-/** A browser sends a file field without a name if no file was chosen. */
+/** If no file was chosen, browsers still send the file field, with an empty file name. */
 export const hasUpload = ({ form }: PostRequest): boolean => Boolean(form.file("file")?.name);
 
-/** A value that is not text has no text area. Without an upload it stays, and only the lease changes. */
+/** A binary value has no text area. Unless a file is uploaded, the value is kept and only the lease changes. */
 async function valueOf(request: PostRequest, key: Uint8Array): Promise<Uint8Array | undefined> {
   const { form } = request;
   const [coded, text] = [form.text("value64"), form.bytes("value")];
@@ -87,7 +87,7 @@ export function isSame(draft: Draft, kv: KeyValue | undefined): boolean {
   return draft.keepLease || kv.lease === (draft.lease ?? 0n);
 }
 
-/** Hidden fields that contain the draft, except for the choice of a rollback. */
+/** Hidden fields that contain the draft, except for the automatic rollback option. */
 export function DraftFields({ draft }: { readonly draft: Draft }): Html {
   const { key, value, base, started, lease, ttl } = draft;
   return (

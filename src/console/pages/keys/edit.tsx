@@ -70,7 +70,7 @@ export const editKey: Page = {
   },
 };
 
-/** What the editor starts with. */
+/** The editor's initial state. */
 interface Edited extends Omit<Draft, "lease" | "ttl" | "old"> {
   readonly lease: string | undefined;
   readonly ttl?: number | undefined;
@@ -98,7 +98,7 @@ async function editContent(
         {(kv?.modRevision ?? 0n) !== started && (await theirChange(request, draft, kv))}
         <Form request={request} action="/key/preview" class="editor" upload>
           <Hidden fields={{ k64: base64Url(key), base, started }} />
-          {/* The check box for the rollback is on the review, so the editor only passes that choice on. */}
+          {/* The rollback checkbox is on the review page, so the editor only passes its value through. */}
           {draft.hasRollback && <input type="hidden" name="way-back" value="on" />}
           {shown.editable ? (
             <ValueField {...shown} broken={broken} autofocus />
@@ -176,7 +176,7 @@ function ValueField(props: {
   );
 }
 
-/** The upload and the expiry. `current` is the key's lease. */
+/** The file upload and expiry options. `current` is the key's current lease. */
 function Options(
   props: Partial<Edited> & { readonly current?: bigint | undefined; readonly needsFile?: boolean },
 ): Html {

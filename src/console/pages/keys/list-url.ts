@@ -15,7 +15,7 @@ export const openMax = 16;
 type Parameters = Readonly<Record<string, string | number | bigint | Uint8Array | boolean | undefined>>;
 
 const sorts = ["size", "version", "revision", "keys", "bytes"] as const;
-/** The limits for the earlier pages that a URL remembers. Each link that expands a prefix repeats them. */
+/** Limits on the previous page positions stored in a URL. Every link that expands a prefix repeats those positions. */
 const earlierMax = 20;
 const earlierCharactersMax = 1_000;
 const delimiterBytesMax = 64;
@@ -42,7 +42,7 @@ export interface KeyListUrl {
   readonly ascending: boolean;
   /** Where this page of the list begins. */
   readonly from: Position | undefined;
-  /** Where the pages before this one begin, nearest last, because keys can only be listed forwards. */
+  /** The start positions of the previous pages, nearest last. Needed because keys can only be listed forwards. */
   readonly earlier: readonly (Position | undefined)[];
   /** The prefixes that are expanded in the tree, so that their children are shown. */
   readonly open: readonly Uint8Array[];
@@ -197,7 +197,7 @@ export function keysHref(listUrl: KeyListUrl, change: Partial<KeyListUrl> = {}):
   return lists.reduce<string>(withParameters, href);
 }
 
-/** The nearest positions that fit into a URL. The first page has an empty text. */
+/** Encodes as many of the most recent positions as fit in a URL. The first page is encoded as an empty string. */
 function positionTexts(positions: KeyListUrl["earlier"]): string[] {
   const texts = positions
     .slice(-earlierMax)

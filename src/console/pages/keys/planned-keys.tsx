@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * The counts and the first keys in the preview of a plan. They say what will happen: "Added" or "Deleted" would read
- * backwards in an undo.
+ * The counts and the first keys in a plan's preview. The labels describe what will happen, because in an undo "Added"
+ * or "Deleted" could be mistaken for the change that is being undone.
  */
 import { bytesOf, countOf, plural } from "../../../base/text/format";
 import { kubernetesPart } from "../../../bulk/store";

@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The review of an edit: the difference, its side effects, and the form that saves it. */
+/** The review page of an edit: the diff, the side effects, and the form that saves the change. */
 import type { KeyValue } from "../../../proto/gen/etcd/kv_pb";
 import { hex16 } from "../../../base/ids";
 import { bytesOf, countOf, plural, secondsText, written } from "../../../base/text/format";
@@ -78,7 +78,7 @@ function expiryText(draft: Draft, kv: KeyValue | undefined): string {
     : "The key will be detached from its lease.";
 }
 
-/** If a rollback is pending, a new one restores the same version. */
+/** The automatic rollback checkbox. If a rollback is already pending, a new one restores the same version. */
 function RollbackChoice({ request, draft }: { readonly request: PageRequest; readonly draft: Draft }): Html {
   const pending = pendingRollback(request, draft.key);
   const deletes = (pending?.previousRevision ?? Number(draft.base)) === 0;
@@ -172,7 +172,7 @@ export async function previewContent(
   };
 }
 
-/** The options of `ctl put`, which has none for a TTL, and of the REST API. */
+/** The lease options for `ctl put` and for the REST API. `ctl put` has no TTL flag. */
 function leaseOptions(draft: Draft, kv: KeyValue | undefined): [flag: string | undefined, query: string] {
   if (draft.ttl !== undefined) return [undefined, `?ttl=${draft.ttl}`];
   if (draft.lease !== undefined) return [` --lease=${hex16(draft.lease)}`, `?lease=${hex16(draft.lease)}`];

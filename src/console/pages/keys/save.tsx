@@ -114,7 +114,8 @@ function savedOutcome(
   const restoresLease = draft.old !== undefined && lease !== 0n && !ignoreLease;
   const same = draft.hasRollback || restoresLease ? [] : putCommands(request, draft, before);
   const put = draft.hasRollback ? wayBackScript(request, write) : scriptOf(request, [write]);
-  // A put without a CLI equivalent is a comment. Without a grant before it, the script stops at that step.
+  // A put with no CLI equivalent is recorded as a shell comment. Omit the lease grant in that case, so that the
+  // step consists only of the comment and the script stops there.
   const grants = draft.ttl !== undefined && !put.startsWith("#");
   return {
     kind: "done",

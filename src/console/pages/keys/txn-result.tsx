@@ -144,7 +144,7 @@ export async function dryRun(request: PageRequest, rows: readonly Row[]): Promis
       lease: leaseOf(row),
       base: undefined,
     }));
-  // Deletions may make room for the puts, which the forecast could not know.
+  // Skip the quota forecast if there are deletions: it cannot account for the space that they free.
   const overQuota = puts.length === writes.length ? await services.quotas.forecast(puts, call) : undefined;
   const isWritten = (key: string): boolean =>
     writes.some((row) => overlaps(row, { ...row, kind: "get", key: Buffer.from(key, "latin1").toString() }));

@@ -164,7 +164,7 @@ export const txnPage: Page = {
 const guardsOf = (request: PageRequest, rows: readonly Row[]): string[] =>
   protectedIn(request, rows.filter(({ kind }) => kind === "delete prefix").map(rangeOf));
 
-/** Throws if the transaction cannot run. `typed` includes the blank rows, so that its positions are those of the form. */
+/** Throws if the transaction is invalid. `typed` includes the blank rows, so that its indexes match the form's. */
 function requireValid(request: PostRequest, typed: readonly Row[], rows: readonly Row[]): void {
   const { services, call } = request;
   if (rows.length === 0) throw new Problem("unprocessable", "Enter at least one condition or operation.");

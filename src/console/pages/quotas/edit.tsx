@@ -82,7 +82,7 @@ function inputOf({ texts, isFixed }: Draft): Record<string, string | boolean> {
   return { ...Object.fromEntries(filled), ...((isFixed || warnOnly) && { warnOnly }) };
 }
 
-/** Only what the user has changed is written, so that somebody else's change of another limit stays. */
+/** Returns only the fields that the user changed, so that a concurrent change to another limit is not overwritten. */
 function changesOf({ texts, stored }: Draft): Record<string, string | boolean> {
   const valueIn = (of: Texts, field: QuotaField) =>
     field === "warnOnly" ? Boolean(of[field]) : of[field] || "none";

@@ -1,11 +1,11 @@
 /** @jsxImportSource #console */
-/** Shows the messages of the services, which are written for the commands, on the pages of a restore. */
+/** Adapts service messages, which are written for the CLI, for display on the restore pages. */
 import { StoreError } from "../../../base/errors";
 import { NoticeBox } from "../../components/boxes";
 import type { Html } from "../../html";
 import { sentenceOf } from "./common";
 
-/** The labels of the fields that do what a flag does. */
+/** Maps each CLI flag to the label of the equivalent form field. */
 export type FlagLabels = Readonly<Record<string, string>>;
 
 const pointLabels: FlagLabels = {
@@ -15,7 +15,7 @@ const pointLabels: FlagLabels = {
   "--identity": "Identity",
 };
 
-/** Replaces the flags of commands with the labels of their fields. A member's own flags stay. */
+/** Replaces CLI flags in a message with the labels of the equivalent form fields. Server flags are left unchanged. */
 export function inFormTerms(message: string, labels = pointLabels): string {
   return message
     .replace(" (--keys-only)", "")

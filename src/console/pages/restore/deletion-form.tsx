@@ -1,5 +1,5 @@
 /** @jsxImportSource #console */
-/** The second step of an undelete: the list of recent deletions, and the form that asks for one by name. */
+/** The second step of an undelete: the list of recent deletions, and a form to search for a deletion by name. */
 import { isUtf8 } from "node:buffer";
 import { fromBinaryString, toBinaryString } from "../../../base/bytes";
 import { formatDurationMs } from "../../../base/text/duration";
@@ -22,7 +22,7 @@ import { intoFlag, kindLabels, type Search, type SearchField, searchIn } from ".
 import { recentDeletions } from "./deletions";
 import { Screen, StepButtons } from "./flow";
 
-/** Why the job of a search has ended without a preview. */
+/** Why a search job ended without a preview. */
 interface Failure {
   readonly text: string;
   readonly isCanceled: boolean;
@@ -51,7 +51,7 @@ const flagLabels: FlagLabels = {
 /** An encrypted listing only moves the identity field into view, which is not worth a slow page. */
 const listingWaitMs = 150;
 
-/** The name that was searched for stays as it is, even if it looks like a flag. */
+/** Replaces CLI flags in `message` with field labels. The searched name is kept, even if it looks like a flag. */
 export function reasonOf(message: string, { kind, name = "", apiPrefix }: Search): string {
   const ownName = targetText({ kind, name, apiPrefix });
   const translated = (part: string): string =>
@@ -116,7 +116,7 @@ export async function deletionContent(
               " This cluster is a read-only standby, so the preview shows the command that writes to its source."}
           </p>
         )}
-        {/* A user who has named something continues with the form. */}
+        {/* Show the form first if the user has entered a name or a search has failed. */}
         {(failure ?? search.name) === undefined ? [list, form] : [form, list]}
       </Screen>
     ),

@@ -27,7 +27,7 @@ import { flagText } from "./commands";
 import { sourceHref } from "./common";
 import { type SourceForm, StepButtons } from "./flow";
 
-/** A choice that could not be opened without an identity. */
+/** A selected backup or restore point that could not be opened without an identity to decrypt it. */
 export interface Rejected {
   readonly value: string;
   readonly series: string | undefined;
@@ -149,7 +149,7 @@ function PointForm(sources: Sources): Html {
         If keys were deleted and you do not know when,{" "}
         <a href={sourceHref(prefix, "deletion")}>find the deletion</a>.
       </p>
-      {/* After a refusal, the user needs to see which points exist. */}
+      {/* After a rejected submission, the user needs to see which restore points exist. */}
       <Disclosure summary="Restorable time ranges" open={request.query.has("done")} class="section">
         <p class="lead muted">
           {`No backup is required for a point in the retained history, or for a moment. ${isArchived ? "Earlier points are restored from the archived log." : "Earlier points require log archiving."} `}

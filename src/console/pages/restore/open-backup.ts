@@ -44,7 +44,7 @@ export const openBackup: Action = {
       if (!(error instanceof IdentityError))
         throw fieldProblem(name === undefined ? "point" : "name", problem);
       if (request.form.has("identity")) throw fieldProblem("identity", problem);
-      // A button on another page has no field for the identity, so the next step asks for it.
+      // The request came from a button on a page without an identity field, so ask for the identity next.
       const asked = { value: name ?? point, series, problem };
       const source = name === undefined ? "point" : "backup";
       return { kind: "page", content: await pointContent(request, source, prefix, from, asked) };

@@ -1,7 +1,7 @@
 /** @jsxImportSource #console */
 /**
- * The form that opens a preview. Each URL of the preview carries it in the parameter `open`, because the member forgets
- * the preview in a restart. It contains no identity.
+ * The form that opens a preview. Previews are lost when the member restarts, so every preview URL carries the form's
+ * fields in the `open` parameter. The decryption identity is never included.
  */
 import { fromBinaryString } from "../../../base/bytes";
 import type { Preview } from "../../../service/restore/preview";
@@ -18,7 +18,7 @@ export interface Opening extends Readonly<Record<string, string | undefined>> {
   readonly encrypted?: string | undefined;
 }
 
-/** Keeps the URLs well within the limit of a request's head, which includes the Referer. */
+/** Keeps URLs well within the size limit for request headers, which include the Referer. */
 const parameterLengthMax = 1_500;
 
 const defined = (fields: Opening): Record<string, string> =>
@@ -29,7 +29,10 @@ const defined = (fields: Opening): Record<string, string> =>
 const coded = (binary: string | undefined): string | undefined =>
   binary === undefined ? undefined : base64Url(fromBinaryString(binary));
 
-/** For a deletion that has been found, it names the revision, so that it does not select a later one. */
+/**
+ * The fields that reopen a preview. For a deletion that was found, they pin its revision, so that reopening does not
+ * select a later deletion.
+ */
 export function openingOf(preview: Preview): Opening {
   const { origin, facts } = preview;
   switch (origin.kind) {

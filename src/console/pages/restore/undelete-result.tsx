@@ -41,7 +41,7 @@ export function RemarkList({
   );
 }
 
-/** The keys of a namespace share no prefix, so its link is a search. */
+/** The keys of a namespace share no prefix, so the button for a namespace links to a search. */
 export function KeysButton({ of: { kind, name, apiPrefix = "/" } }: { readonly of: Target }): Html {
   if (name.length > linkedBytesMax) return <></>;
   const href =

@@ -15,7 +15,7 @@ import { parameter } from "../keys/list-url";
 
 type Sizes = GrowthSizes & Pick<MemberStatus, "growthSpanMs">;
 
-/** Beyond this, a forecast needs no action. */
+/** A forecast further in the future than this needs no action. */
 const horizonMs = 365 * dayMs;
 
 export function spaceHref(prefix: string): string {
