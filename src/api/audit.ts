@@ -15,7 +15,7 @@ export interface AuditEvent {
   readonly kind?: "change" | "login" | "refusal";
   /** The ID of the job that this entry belongs to. */
   readonly job?: string;
-  /** For a job, replaces the result that follows from `error`. */
+  /** For a job: the result to log, instead of the one derived from `error`. */
   readonly result?: "started" | "failed" | "canceled";
 }
 

@@ -7,8 +7,8 @@
  * level, even if the member knows newer levels.
  *
  * Each constant below names one capability and the level from which it is available. Several capabilities share a level.
- * Give a new capability its own constant, so that every comparison says what it protects. Up to `floorLevel`, only those
- * remain that decide how stored commands and files are read.
+ * Give a new capability its own constant, so that every comparison says what it protects. At or below `floorLevel`, a
+ * constant is kept only if it affects how stored commands and files are read.
  */
 
 /** The first release (0.1.0). */
@@ -83,7 +83,10 @@ export const seriesLeaseLevel = 10;
 export const reservedGenerationsLevel = 10;
 /** A promotion can remove the passwords that the source may have replaced (`state/standby/apply.ts`). */
 export const passwordRemovalLevel = 10;
-/** Edits of `--apply-file` are applied, and deleting a user that way revokes no certificate (`service/setup/README.md`). */
+/**
+ * Edits of `--apply-file` are applied, and deleting a user that way revokes no certificate
+ * (`service/setup/README.md`).
+ */
 export const agreedSetupLevel = 10;
 
 /**
@@ -97,12 +100,12 @@ export const guardedFormat = 3;
 export const newestLevel = 10;
 
 /**
- * The level of the previous release, and the lowest at which a cluster runs. Commands carry at least this version, peers
- * must support it, and a member is ready only once it has applied it. Lower levels occur only in stored data.
+ * The level of the previous release, and the lowest at which a cluster runs. Commands carry at least this version,
+ * peers must support it, and a member is ready only once it has applied it. Lower levels occur only in stored data.
  */
 export const floorLevel = 9;
 
-/** What waits while a lower level is held. Every level above the floor needs an entry. */
+/** The features that are unavailable while a lower level is held. Every level above `floorLevel` needs an entry. */
 export const featuresByLevel: ReadonlyMap<number, string> = new Map([
   [restoreKeepsLocksLevel, "replacing the whole store while locks are in use, and changes to --apply-file"],
 ]);
@@ -124,12 +127,18 @@ export function levelsAt(level: number, levels: FeatureLevels): FeatureLevels {
   return { ...levels, newest: Math.min(supported, Math.max(newest, level)) };
 }
 
-/** The floor of a member whose release supports `supported`. Tests simulate earlier releases to produce their data. */
+/**
+ * The minimum level of a member whose release supports levels up to `supported`. It is below `floorLevel` only in
+ * tests, which simulate earlier releases to produce their data.
+ */
 export function floorOf(supported = newestLevel): number {
   return Math.min(floorLevel, supported);
 }
 
-/** The newest level that both releases support. Undefined if the peer lacks the cluster's level, or stays below the floor. */
+/**
+ * The newest level that both releases support. Undefined if the peer does not support the cluster's level, or cannot
+ * reach the minimum level.
+ */
 export function commonLevel(peer: FeatureLevels, own: FeatureLevels): number | undefined {
   const reached = Math.max(peer.oldest, own.oldest);
   const usable = Math.min(levelsAt(reached, peer).newest, levelsAt(reached, own).newest);

@@ -91,7 +91,10 @@ export async function recordFork(
   }
 }
 
-/** Records a forced recovery for the status events, because the lineage does not tell it from a restore. Never rejects. */
+/**
+ * Records a forced recovery for the status events, because the lineage does not distinguish a forced recovery from a
+ * restore. Never rejects.
+ */
 export async function recordStart(member: MemberWith<"propose" | "state">): Promise<void> {
   while (!member.stopping) {
     const { namedRecords, lineage } = member.state;

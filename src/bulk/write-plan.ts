@@ -47,9 +47,9 @@ export interface WritePlan extends PlannedWrites {
   /** The total size of the keys and values to be written. */
   readonly bytes: number;
   readonly first: readonly PlannedKey[];
-  /** The first keys of a rename whose destination already has their value. Only their source is deleted. */
+  /** In a rename, the first keys whose destination already has the same value. Only the source key is deleted. */
   readonly firstMerged: readonly PlannedKey<"merged">[];
-  /** Keys with a pending rollback that these writes would cancel. They are binary strings. */
+  /** The keys, as binary strings, whose pending rollback these writes would cancel. */
   readonly rollbacks: readonly string[];
   readonly writes: WriteList & { readonly bytes: number };
   /** The first key to be written for which the user lacks write permission. */

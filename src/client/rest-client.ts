@@ -35,7 +35,7 @@ export interface RestResponse<Body> {
   readonly body: Body | undefined;
   /** The body of an error response. Undefined if the request succeeded or the body is not a JSON object. */
   readonly problem: Problem | undefined;
-  /** The body of a successful download. Throws if it breaks off or stalls. */
+  /** The body of a successful download. Iterating throws if the download is interrupted or stalls. */
   readonly pieces?: AsyncIterable<Uint8Array>;
 }
 
@@ -75,7 +75,7 @@ export class RestUnreachable extends Error {
   }
 }
 
-/** A healthy member responds within this time. A wrong guess only changes the order of the endpoints. */
+/** A healthy member responds within this time. A false timeout only changes the order in which endpoints are tried. */
 const healthTimeoutMs = 1_000;
 
 /** Sends requests to one member, and follows no redirects. Paths are relative to `/api/v1`. */
@@ -140,7 +140,7 @@ export class RestClient {
     }
   }
 
-  /** A quick check without credentials. Alarms and roles that concern the whole cluster do not count. */
+  /** A quick health check without credentials. Ignores the cluster-wide NOSPACE, MIGRATION and STANDBY states. */
   async health(): Promise<"healthy" | "no-leader" | "other"> {
     const timeout = AbortSignal.timeout(Math.min(this.options.timeoutMs, healthTimeoutMs));
     const signal = AbortSignal.any([timeout, this.options.signal].filter((one) => one !== undefined));
@@ -152,7 +152,7 @@ export class RestClient {
       if (health === "true") return "healthy";
       return reason === "RAFT NO LEADER" ? "no-leader" : "other";
     } catch {
-      // The request itself reports why the member cannot be reached.
+      // The caller's actual request will report why the member is unreachable.
       return "other";
     }
   }
@@ -190,7 +190,7 @@ function encoded(content: unknown): { type: string; body: NonNullable<RequestIni
   return { type, body };
 }
 
-/** Passes the pieces on, and replaces an error of their source. */
+/** Yields `pieces` unchanged. If reading them fails, throws the error that `replace` returns. */
 export async function* rethrowing(
   pieces: AsyncIterable<Uint8Array>,
   replace: (error: unknown) => unknown,

@@ -1,4 +1,4 @@
-/** All commands call REST through `sendRequest`, so they fail over alike and give one cause the same words. */
+/** All commands call the REST API through `sendRequest`, so they fail over and report errors in the same way. */
 import { describe, expect, test } from "bun:test";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

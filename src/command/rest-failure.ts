@@ -1,4 +1,4 @@
-/** Why a REST request to one member has failed: the text that all commands show, and what follows for failover. */
+/** Classifies a failed REST request to one member: the error message to show, and whether to fail over. */
 import { commandFixOf } from "../base/domain/login-refusal";
 import { joinSentences } from "../base/text/sentences";
 import type { Problem, RestResponse, RestUnreachable } from "../client/rest-client";
@@ -9,7 +9,7 @@ export interface FailedAttempt {
   readonly status?: number;
   /** The endpoint lacks the operation. It may be etcd, or a member that has not been upgraded yet. */
   readonly isUnsupported?: boolean;
-  /** The member may have applied the request, unless it changes nothing. */
+  /** True if the member may have applied the request. Irrelevant for read-only requests. */
   readonly hasUnknownOutcome: boolean;
   readonly isTimeout: boolean;
   /** The same member may serve the request later. */
@@ -44,14 +44,14 @@ export function refusedAttempt(response: RestResponse<unknown>, showsFix: boolea
     hasUnknownOutcome: problem?.outcome === "unknown" || status < 300 || isGatewayError(response),
     isTimeout: status === 504,
     isTemporary: status === 503 || status === 504,
-    // Other refusals are not repeated, because each wrong password counts towards the login throttle.
+    // Other 4xx responses are not retried, because each wrong password counts towards the login throttle.
     isFinal: status < 500 && !isUnsupported,
   };
 }
 
-/** A successful status counts too, because the caller has found that the body is not Keelson's. */
+/** Also true for a 2xx status, because the caller has already found that the body does not come from Keelson. */
 export function lacksOperation({ status, problem }: RestResponse<unknown>): boolean {
-  // A member uses the same problem type as for a missing resource.
+  // An unknown API path and a missing resource have the same problem type, so compare the detail.
   if (status === 404) return !problem?.type || problem.detail === "API path not found.";
   return status === 405 || status < 300;
 }
@@ -76,7 +76,7 @@ function adviceOf({ type, reason, fix }: Problem, showsFix: boolean): string | u
   if (type === "urn:keelson:problem:permission-denied")
     return "Run the command as a user with the required role.";
   if (typeof fix !== "string") return undefined;
-  // No credentials help here, only another listener or a change on the member.
+  // Other credentials would not help. The user needs another listener or a change on the member.
   if (type === "urn:keelson:problem:forbidden") return fix;
   return showsFix && !httpAdvice.test(fix) ? fix : undefined;
 }

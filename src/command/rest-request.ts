@@ -16,7 +16,7 @@ import { type FailedAttempt, lacksOperation, refusedAttempt, unansweredAttempt }
 import type { Existing, Method, PathOf, ResponseOf } from "./rest-operations";
 
 export interface RequestOptions extends RequestExtras {
-  /** A stream of bytes is uploaded. It can be read only once, so only one member is tried. */
+  /** A byte stream is sent as an upload. A stream can be read only once, so only one member is tried. */
   readonly body?: object | undefined;
   /** A successful response without this field does not come from Keelson. */
   readonly requiredField?: string;
@@ -26,7 +26,7 @@ export interface RequestOptions extends RequestExtras {
   readonly allowsMissing?: boolean;
   /** Returns the response for a point that is older than the history, instead of failing. */
   readonly allowsCompacted?: boolean;
-  /** Appends the problem's advice to its message, unless it is for HTTP clients. */
+  /** Appends the server's suggested fix to the error message, unless the fix applies only to HTTP clients. */
   readonly showsFix?: boolean;
   /** The request changes nothing despite its method, as in a dry run. */
   readonly isReadOnly?: boolean;
@@ -57,11 +57,11 @@ export class RequestFailed extends Failure {
   /** Undefined if no endpoint has responded. */
   readonly status: number | undefined;
   readonly isUnsupported: boolean;
-  /** Repeating the request would not help, at any member. */
+  /** True if a retry would fail at every member. */
   readonly isFinal: boolean;
   /** No member can serve the request at present, but one may later. */
   readonly isTemporary: boolean;
-  /** No endpoint has responded, and one has closed the connection instead. */
+  /** True if no endpoint responded, and at least one closed the connection. */
   readonly wasDisconnected: boolean;
   readonly mayHaveApplied: boolean;
 
@@ -77,7 +77,10 @@ export class RequestFailed extends Failure {
   }
 }
 
-/** Tries the endpoints in turn, and resolves with the first successful response. Otherwise throws {@link RequestFailed}. */
+/**
+ * Tries the endpoints in turn, and resolves with the first successful response. Otherwise throws {@link
+ * RequestFailed}.
+ */
 export async function sendRequest<Verb extends Method, Path extends PathOf<Verb>>(
   remote: Remote,
   request: RestRequest<Verb, Existing<Verb, Path>>,
@@ -146,11 +149,11 @@ export function keepFailure(error: unknown): RequestFailed {
   throw error;
 }
 
-/** Whether an error, or its cause, is a request that no member can serve at present. */
+/** Whether an error, or its cause, is a request failure that may succeed on a later retry. */
 export const isTemporary = (error: unknown): error is Failure =>
   error instanceof RequestFailed ? error.isTemporary : error instanceof Failure && isTemporary(error.cause);
 
-/** A `catch` handler for a request that the command can do without. */
+/** A `catch` handler that ignores the failure of an optional request. */
 export const ignoreFailure = (error: unknown): undefined => void keepFailure(error);
 
 /** Merges lines of the form "endpoint: cause" that have the same cause. */
@@ -200,14 +203,14 @@ function couldApplyTwice(request: AnyRequest, attempts: readonly Attempt[]): boo
   return request.method === "POST" && !request.isRepeatable && mayHaveApplied(request, attempts);
 }
 
-/** A member without a leader lets requests time out, which says nothing about the cause. */
+/** Requests to a member without a leader time out with no explanation, so this adds the likely cause. */
 async function withLostQuorum(client: RestClient, attempt: Attempt): Promise<Attempt> {
   if (!attempt.isTimeout || (await client.health()) !== "no-leader") return attempt;
   const cause = "The member has no leader, so the cluster may have lost its quorum; run keelson status.";
   return { ...attempt, reason: joinSentences(attempt.reason, cause) };
 }
 
-/** Adds the cause to the problem of a waiting member, if that is available. */
+/** If the member is waiting to serve clients, puts the reason into the error response, when it is available. */
 async function withCause(
   remote: Remote,
   client: RestClient,

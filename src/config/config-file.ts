@@ -122,7 +122,7 @@ class ConfigReader {
 
   read(): Settings {
     const { document, lostValues, joinedValues } = this.file;
-    // A lost value is only a warning. `rules/protections.ts` refuses those of security settings.
+    // A lost value only causes a warning here. `rules/protections.ts` rejects lost values of security settings.
     for (const message of [...lostValues, ...joinedValues]) this.#gatherer.warnings.push(message);
     const entries = document === undefined ? [] : this.#entries(document.contents, document, "");
     for (const entry of entries) {

@@ -1,4 +1,6 @@
-/** Reads the settings of distributed tracing. A member can serve without tracing, so a bad value only causes a warning. */
+/**
+ * Reads the settings of distributed tracing. A member can serve without tracing, so a bad value only causes a warning.
+ */
 import { attempt } from "../base/attempt";
 import { socketProblemOf } from "../base/net/socket-url";
 import { type FlagName, flagOf, type FlagValues } from "./flags";

@@ -1,6 +1,6 @@
 /**
  * Finds valid YAML whose value is probably not what its author meant. These are warnings, because the value may be
- * intended. A text never contains the value, which may be a secret.
+ * intended. A warning never contains the value, which may be a secret.
  */
 import { isScalar, isSeq, Scalar } from "yaml";
 

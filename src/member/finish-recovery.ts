@@ -3,8 +3,8 @@
  * raises the revision, compacts, and truncates the whole log.
  *
  * The raise is not a command. Members that join receive it in a Raft snapshot, because no log leads up to it. So it needs
- * no feature level, and the previous release can still join. The truncation comes last: while the log ends with the entries
- * of a forced recovery, each start continues here.
+ * no feature level, and the previous release can still join. The truncation comes last: while the log ends with the
+ * entries of a forced recovery, each start continues here.
  */
 import { dirname } from "node:path";
 import { emptyBytes } from "../base/bytes";

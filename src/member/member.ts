@@ -185,8 +185,8 @@ export class Member {
   }
 
   /**
-   * Resolves when this member has published its name and URLs to the cluster, has applied `floorLevel`, and so can serve
-   * clients. Tries again until a leader accepts. Rejects only if the member stops.
+   * Resolves when this member has published its name and URLs to the cluster, has applied `floorLevel`, and so can
+   * serve clients. Tries again until a leader accepts. Rejects only if the member stops.
    */
   async ready(clientUrls = this.options.clientUrls): Promise<void> {
     const warnings = new OncePerMinute(() => this.monotonicMs());

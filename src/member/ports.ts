@@ -112,7 +112,10 @@ export interface Peers {
    * `--hold-feature-level`. Undefined while no messages come from it.
    */
   newestLevel(id: MemberId): number | undefined;
-  /** Whether the peer `id` is running, but is refused because its release or its hold lacks the required feature level. */
+  /**
+   * Whether the peer `id` is running, but is rejected because its release or its `--hold-feature-level` does not allow
+   * the required feature level.
+   */
   isIncompatible?(id: MemberId): boolean;
   /** Whether all addresses of the peer `id` refuse connections, which means that no process listens there. */
   isAbsent?(id: MemberId): boolean;

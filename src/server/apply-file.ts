@@ -47,7 +47,7 @@ export class ApplyFile {
     return found && { isEdited: !Bun.deepEquals(this.onDisk, this.setup), problem: found.problem };
   }
 
-  /** Call this once the member has finished waiting for the file. Readiness checks report the wait until then. */
+  /** Call this once the member has finished waiting for the file. Until then, readiness checks report the wait. */
   release(member: Member): void {
     this.#released = member;
   }

@@ -85,7 +85,7 @@ interface HttpApiParts extends HttpApiBasics {
   readonly measures: Measures;
   readonly passwordFiles: readonly string[] | undefined;
   readonly guardedDestinations: () => readonly string[];
-  /** Resolves when the setup file and the backup flags are in effect, or are known to wait. */
+  /** Resolves when the setup file and the backup flags are in effect, or are known to be pending. */
   readonly setupSettled: Promise<unknown>;
   readonly guard: StandbyGuard;
 }

@@ -1,4 +1,7 @@
-/** Refuses a `--hold-feature-level` that this release cannot keep, before it raises the level and so ends the way back. */
+/**
+ * Rejects a `--hold-feature-level` that this release cannot honor, before the member raises the level and makes a
+ * downgrade impossible.
+ */
 import { existsSync } from "node:fs";
 import { attempt } from "../base/attempt";
 import { firstLevel, floorLevel } from "../base/feature-level";
@@ -7,7 +10,10 @@ import type { ServerOptions } from "../config/server-options";
 import { storedFeatureLevel } from "../state/cluster-table";
 import { connect } from "../storage/connection";
 
-/** Undefined also if the data has reached the floor already. The member then only warns that the hold is too late. */
+/**
+ * Returns undefined if the hold is valid, or if the data has already reached `floorLevel`. In the latter case, the
+ * member only warns that the hold is too late.
+ */
 export function refusalOfLowHold({ heldLevel, dataDirectory }: ServerOptions): string | undefined {
   if (heldLevel === undefined || heldLevel >= floorLevel) return undefined;
   const storedLevel = attempt(() => Math.max(...databasesIn(dataDirectory).map(levelIn))) ?? firstLevel;
@@ -19,7 +25,7 @@ export function refusalOfLowHold({ heldLevel, dataDirectory }: ServerOptions): s
 }
 
 function levelIn(path: string): number {
-  // A reader would create the `-wal` file, which the next start takes as the sign of a crash.
+  // A normal read-only connection would create the `-wal` file, which the next start treats as a sign of a crash.
   using database = connect(path, existsSync(`${path}-wal`) ? "read" : "immutable");
   return storedFeatureLevel(database);
 }

@@ -39,11 +39,11 @@ export interface JobContext extends Call {
   progress(done: number, total: number): void;
 }
 
-/** Learns which request started each job, and how the job ended. */
+/** Is notified of the request that started each job, and of the job's outcome. */
 export interface JobObserver {
   /** Returns the function to call when the job has ended. */
   started(id: string, call: Call): (ended: JobView) => void;
-  /** The request waits for its job, so its response is the outcome. */
+  /** Called if the request waits for its job, so that the response reports the job's outcome. */
   followed(call: Call): void;
 }
 

@@ -183,7 +183,7 @@ export type Verifications = JsonOf<typeof VerificationsShape>;
 /** The name of the only record of `verificationsKind`. */
 export const verificationsName = "destinations";
 
-/** It is separate from `Progress`, which only the leader writes. */
+/** Verifications are stored separately from `Progress`, which only the leader writes. */
 export const verificationsKind = declareRecords({
   id: "backup-verifications",
   codec: jsonCodec(Type.Record(Type.String(), VerificationsShape)),

@@ -16,7 +16,9 @@ import type { NamedRecords } from "./database/named-records";
 import type { MvccStore } from "./mvcc/store";
 import type { ApplyResult } from "./results";
 
-/** The setup file and the backup flags that a majority last agreed on, in parts (`service/setup/startup/agreed.ts`). */
+/**
+ * The setup file and the backup flags that a majority last agreed on, in parts (`service/setup/startup/agreed.ts`).
+ */
 export const agreedSetupKind = declareRecords({
   id: "agreed-setup",
   codec: bytesCodec,
@@ -24,7 +26,9 @@ export const agreedSetupKind = declareRecords({
   ...clusterFates,
 });
 
-/** Marks that this cluster has compared its setup file or backup flags. A restored cluster starts without these marks. */
+/**
+ * Marks that this cluster has compared its setup file or backup flags. A restored cluster starts without these marks.
+ */
 export const comparedSetupKind = declareRecords({
   id: "compared-setup",
   codec: jsonCodec(Type.Object({})),
@@ -49,7 +53,10 @@ export const appliedFilesKind = declareRecords({
 /** The name of the only record of `replacedUsersKind`. */
 export const replacedUsersName = "setup";
 
-/** An empty record that tells release 0.8.0 that the users were replaced. This release writes it only to keep the replicated state equal. */
+/**
+ * An empty record that tells release 0.8.0 that the users were replaced. This release writes it only to keep the
+ * replicated state identical on all members.
+ */
 export const replacedUsersKind = declareRecords({
   id: "replaced-users",
   codec: jsonCodec(Type.Object({})),
@@ -77,7 +84,10 @@ export const grantedAccessKind = declareRecords({
 export const listedMax = 2_400;
 export const droppedMax = 3_500;
 
-/** What the `--apply-file` of releases 0.5.0 to 0.8.0 granted when it was last applied, in numbered parts. Other fields are not read. */
+/**
+ * What the `--apply-file` of releases 0.5.0 to 0.8.0 granted when it was last applied, in numbered parts. Other fields
+ * are not read.
+ */
 export const baselineKind = declareRecords({
   id: "setup-baseline",
   codec: jsonCodec(Type.Array(Type.Object({ id: Type.String(), password: Type.Optional(Type.String()) }))),
@@ -85,8 +95,9 @@ export const baselineKind = declareRecords({
 });
 
 /**
- * A restore with users may bring back access that the setup file has removed since, so whatever only the snapshot's file
- * listed counts as dropped. The other records are those of release 0.8.0, which applies the same entries.
+ * A restore with users may bring back access that the setup file has since removed. So access that only the snapshot's
+ * setup file listed is recorded as dropped. The other records are updated for compatibility with release 0.8.0, which
+ * applies the same log entries.
  */
 export function noteRestoredUsers(
   records: NamedRecords,
@@ -135,7 +146,7 @@ export function applySetup(
   const refusal = auth.refusalOfSetup(setup) ?? namedRecords.refusalOfAll(setup.records);
   if (refusal !== undefined) return { kind: "refused", name: refusal, revision };
   for (const record of setup.records) namedRecords.apply(record);
-  // A rollback of the file must give its users their access back, also with a certificate.
+  // Rolling back the setup file must restore its users' access, including access by client certificate.
   const keepsCertificates = setup.isFromFile && level >= agreedSetupLevel;
   for (const user of setup.users) {
     const name = Buffer.from(user.name).toString();

@@ -39,7 +39,9 @@ export function visible(
   return { pieces, bytes };
 }
 
-/** Like `piecesOf`, but also names a space at the start or end of a whole key, where it could not be seen. */
+/**
+ * Like `piecesOf`, but also shows a leading or trailing space of a key as a code point, since it would be invisible.
+ */
 export function piecesWithEdges(bytes: Uint8Array, { start = true, end = true } = {}): Piece[] {
   const space = { text: codePointOf(" "), named: true };
   const before = start && bytes[0] === 0x20 ? [space] : [];

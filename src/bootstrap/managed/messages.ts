@@ -38,12 +38,12 @@ export const RequestShape = Type.Union([
   Type.Object({
     kind: Type.Literal("cluster-exists"),
     name: NameShape,
-    /** The sender's. */
+    /** The sender's peer URLs. */
     peerUrls: PeerUrlsShape,
     /** True if no member has this address any more. */
     isFormer: Type.Optional(Type.Boolean()),
   }),
-  /** The sender asks who responds at a URL that it may register. */
+  /** Asks which process responds at a URL that the sender is considering registering. */
   Type.Object({ kind: Type.Literal("call-back"), url: PeerUrlShape }),
   Type.Object({ kind: Type.Literal("join"), request: JoinRequestShape }),
 ]);
@@ -74,7 +74,7 @@ export const HelloShape = Type.Object({
   restoredData: Type.Optional(Type.String({ maxLength: 256 })),
   /** True while it waits because its peers have the data of another cluster or history. */
   isForeign: Type.Optional(Type.Boolean()),
-  /** Present while it waits with a usable log. */
+  /** Present while the sender is waiting and has a usable log. */
   idleLog: Type.Optional(Type.Object({ clusterId: HexId, end: LogEndShape })),
   /** True while it checks whether its member may be forced. */
   isForcing: Type.Optional(Type.Boolean()),
@@ -83,12 +83,12 @@ export const HelloShape = Type.Object({
     Type.Object({
       id: HexId,
       isLeader: Type.Boolean(),
-      /** True if it is the only voter, and so needs nobody to become the leader. */
+      /** True if the member is the only voter, and so needs no other vote to become the leader. */
       isAlone: Type.Boolean(),
       /** The first peer URL of each voter. */
       voterUrls: Type.Array(Type.String()),
       logEnd: LogEndShape,
-      /** True if an election has shown that its log is an old copy. */
+      /** True if an election has shown that the member's log is a stale copy. */
       isOutdated: Type.Optional(Type.Boolean()),
       /** True while it has no leader, and may not know yet whether it is outdated. */
       isElecting: Type.Optional(Type.Boolean()),

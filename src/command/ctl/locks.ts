@@ -60,7 +60,7 @@ async function runWhileHeld(
   const { lost } = holding;
   let pid = 0;
   // Like SIGINT and SIGTERM, these must not end this process before the command, which would then run without the lock.
-  // So they are caught before the command starts.
+  // So the handlers are installed before the command starts.
   for (const name of ["SIGHUP", "SIGQUIT"]) process.on(name, () => {});
   const exited = runChild(command, variables, (started) => (pid = started));
   await Promise.race([exited, once(lost, "abort")]);

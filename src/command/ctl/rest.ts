@@ -1,4 +1,6 @@
-/** Requests to Keelson's REST API, for what etcd's API does not offer. The session's current endpoint is tried first. */
+/**
+ * Requests to Keelson's REST API, for what etcd's API does not offer. The session's current endpoint is tried first.
+ */
 import { joinSentences } from "../../base/text/sentences";
 import type { GrpcClient } from "../../client/grpc-client";
 import type { CommandLine } from "../framework/command-line";
@@ -57,7 +59,8 @@ export async function requestJson<Verb extends Method, Path extends PathOf<Verb>
   source: string,
   alternative?: string,
 ): Promise<ResponseOf<Verb, Path>> {
-  // A failed gRPC login has its own exit code. But a single endpoint may be a listener that serves only HTTP.
+  // Log in over gRPC first, because a failed gRPC login has its own exit code. Skip this for a single endpoint, which
+  // may be a listener that serves only HTTP.
   if ((await session.unconnected()).options.endpoints.length > 1) await session.client();
   try {
     return (await sendRequest<Verb, Path>(await remoteOf(session), { showsFix: true, ...request })).body!;

@@ -34,7 +34,7 @@ export const remoteFlags = {
 export const clusterFlags = { ...inGroup("Connection", remoteFlags), "write-out": writeOutFlag };
 
 interface RemoteExtras {
-  /** With the cluster secret, a waiting member tells why it waits. */
+  /** The cluster secret file. A waiting member reveals why it is waiting to clients that have the secret. */
   readonly secretFile?: string | undefined;
   /** Whether the command has `--command-timeout`. */
   readonly hasTimeoutFlag?: boolean;

@@ -14,8 +14,8 @@ export interface OverviewWithProblems {
 }
 
 /**
- * Prefers the answers of members that can write, since others may be partitioned. Of those, the worst verdict wins,
- * because the previous release may check less. Later requests try that member first.
+ * Prefers the responses of members that can write, since the others may be partitioned. Among those, selects the worst
+ * verdict, because the previous release may run fewer checks. Later requests try the selected member first.
  */
 export async function survey(remote: Remote, query: Query = ""): Promise<OverviewWithProblems> {
   const { served, failures } = await askEach(remote, `/overview${query}`, { requiredField: "conditions" });

@@ -68,7 +68,7 @@ export async function withForecast(remote: Remote, { client }: Opening, plan: Pl
     try {
       return { ...plan, forecast: await getBody(remote, `/previews/${plan.preview.id}/restore`, { client }) };
     } catch (error) {
-      // A member of release 0.8.0 has no such forecast.
+      // Release 0.8.0 does not support restore forecasts.
       if (keepFailure(error).status === 405) return plan;
       throw error;
     }

@@ -57,7 +57,8 @@ export function assembleRequests(member: Host, core: Core): RequestParts {
     stuck: () => member.space.logIsFull,
   });
   const { calls } = router;
-  // A member that is catching up has applied a low level, whose rules lack strict authorization, for example.
+  // A member that is catching up may still be at an old feature level, which lacks rules such as strict authorization.
+  // So commands never use a level below the floor.
   const floor = floorOf(core.options.newestLevel);
   const envelopes = new Envelopes(self, incarnation, () => Math.max(state.featureLevel, floor));
   const writes = new Writes({

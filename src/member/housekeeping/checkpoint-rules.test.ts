@@ -136,7 +136,7 @@ test("a commit that starts no checkpoint does not measure the disk", () => {
   expect(after([commit(1, { isDiskTight: () => expect.unreachable() })])[0].phase.kind).toBe("idle");
 });
 
-/** A member whose checkpoints fail or fall short, and whose database is replaced at any time. */
+/** Simulates a member whose checkpoints may fail or be incomplete, and whose database may be replaced at any time. */
 class Model {
   state = initialState(0);
   facts = quiet;

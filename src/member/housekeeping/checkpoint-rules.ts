@@ -46,14 +46,16 @@ export interface CheckpointFacts {
   readonly nowMs: number;
   /** Bytes written to the Raft log since startup. Used as an estimate of the bytes written to SQLite's WAL. */
   readonly loggedBytes: number;
-  /** The last entry that SQLite has committed. It never decreases, because only a later state can replace the database. */
+  /**
+   * The last entry that SQLite has committed. It never decreases, because only a later state can replace the database.
+   */
   readonly flushedIndex: LogIndex;
   readonly isCommitRefused: boolean;
   /** Some clients flood the member with writes, while others use it lightly. */
   readonly isFlooded: boolean;
   readonly checkpointEntries: number;
   readonly truncatePauseMs: number | undefined;
-  /** This costs system calls, so the rules ask for it last. */
+  /** Whether disk space is low. This requires system calls, so the rules evaluate it last. */
   readonly isDiskTight: () => boolean;
 }
 
@@ -77,11 +79,11 @@ export interface CheckpointState {
   readonly phase: Phase;
   /** True if the last checkpoint found no disk space. */
   readonly wasRefused: boolean;
-  /** Written by compaction and defragmentation since the last checkpoint started. */
+  /** Bytes written by compaction and defragmentation since the last checkpoint started. */
   readonly rewrittenBytes: number;
   /** The logged bytes at the start of the last successful checkpoint. */
   readonly coveredBytes: number;
-  /** The last attempts, successful or not. `loggedBytes` is from the start of each. */
+  /** The last checkpoint and truncation attempts, successful or not. `loggedBytes` is the value when each started. */
   readonly checkpoint: { readonly loggedBytes: number; readonly endedAtMs: number };
   readonly truncation: {
     readonly loggedBytes: number;
@@ -93,7 +95,7 @@ export interface CheckpointState {
 }
 
 export type CheckpointEvent =
-  /** SQLite has committed, or a second has passed. Only these start a checkpoint. */
+  /** SQLite has committed, or a second has passed. Only these events start a checkpoint. */
   | { readonly kind: "commit" | "tick" }
   | { readonly kind: "rewrite"; readonly bytes: number }
   | { readonly kind: "hurry" | "truncation-request" }
@@ -194,7 +196,7 @@ function withLoad(state: CheckpointState, facts: CheckpointFacts): CheckpointSta
 
 function afterCommit(state: CheckpointState, facts: CheckpointFacts): CheckpointState {
   const isDue = hasLoggedEnough(state, facts) || hasRewrittenEnough(state, facts);
-  // On a tight disk, truncate at every checkpoint. Waiting for another `truncateBytes` could fill the disk.
+  // When disk space is low, truncate at every checkpoint. Waiting for another `truncateBytes` could fill the disk.
   const truncates = hasLogGrown(state, facts) || (isDue && facts.isDiskTight());
   const next = truncates ? withTruncationDue(state) : state;
   return isDue ? started(next, facts) : next;
@@ -231,7 +233,7 @@ function afterSuccess(
 ): CheckpointState {
   const { phase } = state;
   assert(phase.kind === "checkpointing", "a checkpoint succeeded, but none is running");
-  // Truncating the log up to such an index would lose the entries in between at the next restart.
+  // Truncating the log beyond `flushedIndex` would lose the entries in between at the next restart.
   assert(
     index <= flushedIndex,
     () =>

@@ -84,7 +84,7 @@ export class RowConversion {
     };
   }
 
-  /** Whether the inherited quota allowance can end. */
+  /** Whether the database fits its quota without the inherited allowance. */
   get #fitsWithoutAllowance(): boolean {
     const { state, options } = this.parts;
     if (state.conversion.lateBytes === undefined) return false;

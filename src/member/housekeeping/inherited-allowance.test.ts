@@ -82,7 +82,7 @@ test("a restart between the conversion and the shrinking of the file rejects no 
 });
 
 test("the allowance lasts until the file fits, and does not return", () => {
-  // An equal database shows the size after the conversion.
+  // Convert an identical database first, to learn the size after the conversion.
   const twin = inherited();
   const { state } = twin.restart();
   twin.world.clock.run(5_000);

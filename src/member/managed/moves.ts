@@ -1,6 +1,7 @@
 /**
- * Reads the moves that leaders stored in the managed record before there were receipts. Each names a log entry that a
- * member acknowledged at its new address. The data directory that it left behind lacks that entry.
+ * Reads the address changes (moves) that leaders stored in the managed record before receipts were introduced. Each
+ * move names a log entry that the member acknowledged at its new address. The member's old data directory lacks that
+ * entry.
  */
 import { hexId, type MemberId } from "../../base/ids";
 import type { ManagedRecord } from "../../state/managed-record";

@@ -62,7 +62,7 @@ export const WaitingShape = Type.Object({
   message: Type.String(),
   /** The name of the member that waits, if the leader reports it. */
   member: Type.Optional(Type.String()),
-  /** Any cause is accepted, because a newer release may have more. */
+  /** Any string is accepted, because a newer release may add causes. */
   cause: Type.Optional(Type.Unsafe<WaitCause>(Type.String())),
   idlePeers: Type.Optional(Type.Array(IdlePeerShape)),
 });
@@ -110,7 +110,10 @@ export const JoinRequestShape = Type.Object({
   replaces: Type.Optional(HexId),
   reason: Type.String({ maxLength: 2 * reasonCharactersMax }),
   space: Type.Optional(FreeSpaceShape),
-  /** The newest feature level of the applicant's release. Optional, so that a release below the floor is told why it is refused. */
+  /**
+   * The newest feature level of the applicant's release. Optional, so that a release older than `floorLevel` is told
+   * why it is rejected.
+   */
   newestLevel: Type.Optional(Type.Integer()),
   /** Present if the member was fenced. `retains` is the set-aside directory of an earlier divergence, if it still exists. */
   diverged: Type.Optional(
@@ -127,7 +130,7 @@ export const JoinAnswerShape = Type.Union([
     members: Type.Array(Type.Object({ id: HexId, peerUrls: Type.Array(Type.String()) })),
     fork: Type.Optional(ForkShape),
   }),
-  /** Ask again with this value of `replaces`. `peerUrl` is where that member is registered. */
+  /** The applicant must retry with this value of `replaces`. `peerUrl` is the replaced member's registered URL. */
   Type.Object({
     kind: Type.Literal("replaces"),
     id: Type.Optional(HexId),
@@ -175,11 +178,11 @@ export const ProbeShape = Type.Object({
   size: Type.Optional(Type.Integer({ minimum: 1 })),
   /** True if its `--peers` is too short to form a cluster. */
   hasPartialList: Type.Optional(Type.Boolean()),
-  /** Its `--peers`, if that is a fixed list. */
+  /** The member's `--peers`, if that is a fixed list. */
   listedPeers: Type.Optional(Type.Array(ListedPeerShape)),
   /** True if `--restore-from` is set. */
   restores: Type.Optional(Type.Boolean()),
-  /** The latest forced recovery that its data descends from. */
+  /** The latest forced recovery in the history of the member's data. */
   fork: Type.Optional(ForkShape),
   /** False if its database is damaged or its disk is full. */
   isHealthy: Type.Boolean(),

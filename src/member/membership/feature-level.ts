@@ -3,8 +3,8 @@
  * all members write only what the oldest release among them understands. Afterwards members of older releases
  * are rejected (`transport/peer/handshake.ts`), so a downgrade is no longer possible. `held-level.ts` postpones that.
  *
- * A cluster below the floor cannot serve, so a quorum raises it at least that far. A new or restored one gets the newest
- * level at once, because the founders that are missing have never started.
+ * A cluster below `floorLevel` cannot serve clients, so a quorum is enough to raise it to that level. A new or
+ * restored cluster gets the newest level immediately, because its missing founding members have never started.
  */
 import { quorumHolds } from "../../consensus/quorum";
 import type { Raft } from "../../consensus/raft";
@@ -34,7 +34,7 @@ interface FeatureLevelParts {
   readonly report: (message: string, fields: Record<string, unknown>) => void;
   /** Called with the level at the start, and with each later one. */
   readonly reached: (level: number) => void;
-  /** With `onlyInTerm`, the proposal requires that this member leads in that term. Never rejects. */
+  /** With `onlyInTerm`, the proposal requires that this member is the leader in that term. Never rejects. */
   readonly propose: (operation: Command["operation"], onlyInTerm?: Term) => Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export class FeatureLevel {
     parts.reached(this.#reported);
   }
 
-  /** Must be called every second, and when a member has started, so that its start does not wait for the next call. */
+  /** Call this every second, and also when a member starts, so that startup does not wait for the next call. */
   check(): void {
     const { raft, state, newest, propose, report } = this.parts;
     if (state.featureLevel > this.#reported) {
@@ -110,8 +110,9 @@ export class FeatureLevel {
   }
 
   /**
-   * The newest level that all members support. A member that is away may come back with the previous release, so it allows
-   * only the floor. That includes one that is joining in managed mode, but no other member that has never started.
+   * The newest level that all members support. A disconnected member may return with the previous release, so it
+   * limits the result to the floor. A member that has never started sets no such limit, unless it is joining in
+   * managed mode.
    */
   #supportedByAll(): number {
     const { self, raft, state, peers, newest, managedRecord } = this.parts;

@@ -19,7 +19,8 @@ const conditionName = "feature-level";
 /** What a member announces while its cluster is at `level`. */
 export function ownLevels(options: LevelOptions, level: number): FeatureLevels {
   const { newestLevel: supported = newestLevel } = options;
-  // A hold below the floor is too late, or the member would not have started (`server/low-hold.ts`).
+  // A hold below the floor is ignored, because the data has already reached the floor. Otherwise the member would have
+  // refused to start (`server/low-hold.ts`).
   const heldLevel = Math.max(options.heldLevel ?? Infinity, floorLevel);
   if (heldLevel >= supported) return { oldest: level, newest: supported };
   return levelsAt(level, { oldest: level, newest: heldLevel, supported });

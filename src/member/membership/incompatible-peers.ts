@@ -1,11 +1,14 @@
-/** Reports members that are refused for their feature level. The status would otherwise take them for stopped or lost. */
+/**
+ * Reports members that are rejected because of their feature level. The status would otherwise show them as stopped or
+ * lost.
+ */
 import { type Condition, failed } from "../../base/domain/condition";
 import { floorLevel } from "../../base/feature-level";
 import { hexId } from "../../base/ids";
 import type { StateMachine } from "../../state/state-machine";
 import type { Peers } from "../ports";
 
-/** Undefined if there are none. */
+/** Returns undefined if no peer is incompatible. */
 export function incompatiblePeersCondition(
   state: Pick<StateMachine, "cluster" | "featureLevel">,
   peers: Pick<Peers, "isIncompatible">,

@@ -16,7 +16,7 @@ const pendingMax = 4_096;
 /** The most incoming calls that this member handles concurrently. Further ones are refused. */
 const servingMax = 4_096;
 
-/** Starts an error text that continues with the JSON of a `QuotaBreach`. */
+/** The prefix of an error message whose remainder is a `QuotaBreach` in JSON. */
 const breachPrefix = "quotaExceeded ";
 
 type CallRequest = Extract<MemberMessage, { kind: "call" }>;

@@ -97,7 +97,7 @@ async function perform({ task, places, s3 }: RecoveryJob, catalog: Catalog, prog
       { ...places, dataKeys: catalog.store.localKeys },
       async (path) => {
         await buildExactPoint(catalog, point, path, progress, trialPath);
-        // A stored choice lacks them if release 0.5.0 made it.
+        // `lastRecipients` is missing if release 0.5.0 chose and stored the restore point.
         if (!trialPath) lineage.lastRecipients ??= await lastRecipientsAt(catalog, lineage.restored.series);
         return {
           founding: task.founding,

@@ -26,7 +26,8 @@ export class JobAudit implements Audit, JobObserver {
   started(id: string, call: Call): (ended: JobView) => void {
     const job: { readonly id: string; title?: string } = { id };
     this.#started.set(requestOf(call), job);
-    // A restore may replace the users, and the connection may be closed by then.
+    // Copy the caller now: by the time the job ends, a restore may have replaced the users, and the connection may be
+    // closed.
     const who = { caller: call.caller, remote: call.remote };
     // A job can end before its request is logged.
     return (ended) =>

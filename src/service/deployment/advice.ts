@@ -13,7 +13,7 @@ import { keepData } from "../../base/text/keep-data";
 export const deployments = ["static", "managed", "systemd", "kubernetes", "helm", "demo"] as const;
 export type Deployment = (typeof deployments)[number];
 
-/** Derived from the settings, so that it needs no flag. */
+/** Derives the deployment type from the settings, so that no flag is needed for it. */
 export function deploymentOf(settings: readonly Setting[]): Deployment {
   const valueOf = (flag: string): string => settings.find(({ name }) => name === flag)?.value ?? "";
   if (valueOf("peers") === "") return "static";

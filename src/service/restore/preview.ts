@@ -58,7 +58,10 @@ export interface Preview {
   readonly facts?: PreviewFacts;
   /** Set if authentication stays enabled even if the snapshot's users are restored (`--secure`). */
   readonly keepsAuth?: true;
-  /** What to know before confirming. Each states a problem, and may continue after a semicolon. Absent if there are none. */
+  /**
+   * Warnings to show before confirmation. Each states a problem, and may add details after a semicolon. Absent if
+   * there are none.
+   */
   readonly warnings?: readonly string[];
   /** Why the snapshot could not be opened. */
   readonly error?: string;

@@ -22,7 +22,7 @@ export interface Rollback extends StoredRollback {
 export const rollbackSecondsDefault = 300;
 export const rollbackSecondsMax = 86_400;
 
-/** What a preview says if its write changes these keys, which are binary strings and have pending rollbacks. */
+/** The preview's warning for a write that cancels the pending rollbacks of these keys (binary strings). */
 export function canceledRollbacksWarnings([first, ...others]: readonly string[]): string[] {
   if (first === undefined) return [];
   const more = others.length === 0 ? "" : ` and of ${plural(others.length, "other key")}`;

@@ -34,7 +34,7 @@ test.each([
       member.write({ case: "put", value: create(PutRequestSchema, { key: Buffer.from("a") }) }),
     );
   };
-  // etcd's log is replayed at the level for users.
+  // Entries imported from etcd's log are replayed at `usersLevel`.
   setPassword("userAdd", "old", origin.startsWith("files") ? usersLevel : newestLevel);
   const records = new RecordService(member);
   const migration = { source: "1", authRevision: Number(member.state.auth.revision), hasSourceUsers: true };

@@ -112,7 +112,7 @@ export class SetupService {
         audit.record(who, { action: "Apply", detail, error });
     };
     try {
-      // The record of the agreed file must not push a setup over the limit on requests.
+      // A command that also stores the agreed file is exempt from the request size limit, which it could exceed.
       const isBounded = command.records.some(({ kind }) => kind === agreedSetupKind.id);
       await member.write({ case: "setup", value: command }, "auth", { ...who, isBounded });
     } catch (error) {

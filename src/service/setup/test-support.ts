@@ -65,7 +65,9 @@ export class Scene {
     return promise;
   }
 
-  /** Lets virtual time pass until `isDone`. It gives up silently, so that the caller's assertion shows what differs. */
+  /**
+   * Lets virtual time pass until `isDone`. It gives up silently, so that the caller's assertion shows what differs.
+   */
   async until(isDone: () => boolean): Promise<void> {
     for (let step = 0; step < stepsMax && !isDone(); step++) {
       this.cluster.clock.run(100);
@@ -107,7 +109,7 @@ export class Scene {
     const parts = { member, service: this.service(member), log, isFounder, onDisk };
     const reconcilers = sourcesOf(setup, flags).map((source) => new Reconciler(parts, source));
     for (const reconciler of reconcilers) await reconciler.allowsClients(() => {});
-    // As a real member does once it serves clients.
+    // A real member answers this call once it serves clients.
     member.calls.answer(backupFlagsMethod, () => ({ isSuspended: false }));
     return member.state.auth.enabled;
   }

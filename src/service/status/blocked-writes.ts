@@ -79,7 +79,7 @@ function noSpace(alarmed: readonly JudgedMember[], deployment: Deployment, isSta
       reasons: ["Free up disk space; writes then resume automatically."],
     };
   }
-  // A member that has not reported may be full.
+  // A member that has not reported its disk state may have a full disk.
   const mayBeFull = alarmed.some(
     ({ isDiskFull, databaseBytes = 0, quotaBytes = Infinity }) =>
       isDiskFull === undefined || databaseBytes >= quotaBytes / 2,

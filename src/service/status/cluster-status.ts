@@ -172,7 +172,7 @@ export class ClusterStatus {
     this.#cancel = this.clock.after(askEveryMs, () => this.#tick());
   }
 
-  /** Remembers the name and client URL of a member that was just added. The member list has them once it starts. */
+  /** Remembers the name and client URL of a newly added member. The member list has them only after it starts. */
   expect(id: MemberId, name: string, clientUrl: string): void {
     remember(this.#own.expectedNames, expectedMax, hex16(id), name);
     remember(this.#own.expectedClientUrls, expectedMax, hex16(id), clientUrl);
@@ -364,8 +364,8 @@ export class ClusterStatus {
   }
 
   /**
-   * Asks all members once a second until it is disposed. For callers that wait between {@link refresh} and {@link view}:
-   * otherwise their wait would make the status of healthy members too old to count.
+   * Polls all members once a second until the result is disposed. For callers that wait between {@link refresh} and
+   * {@link view}, because the status of healthy members would otherwise expire during the wait.
    */
   keepFresh(): Disposable {
     this.#lookers++;

@@ -34,7 +34,7 @@ const machine = {
 };
 type Change = Partial<typeof figures & typeof machine & ClusterReport>;
 
-/** A sound cluster with a change to itself or to m2. */
+/** The report of a healthy cluster, with `change` applied to the cluster or to m2. */
 function reportWith(change: Change): ClusterReport {
   const members = ids.map((id) => {
     const own = id === "2" ? change : {};

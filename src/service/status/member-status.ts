@@ -95,7 +95,7 @@ export const MemberStatusShape = Type.Object({
   lastIndex: Type.Number(),
   /** The term of the last log entry. */
   lastTerm: Type.Number(),
-  /** The members that elections have shown to be outdated since the last leader, by id. */
+  /** The IDs of the members that elections have shown to be outdated since the cluster last had a leader. */
   outdated: Type.Array(Type.String()),
   revision: Type.Number(),
   compactedRevision: Type.Number(),
@@ -125,13 +125,13 @@ export const MemberStatusShape = Type.Object({
   isDamaged: Type.Boolean(),
   /** The verification of all rows of the database. */
   scrub: Type.Object({
-    /** When it last succeeded, in milliseconds since 1970. Absent if it has not since the member started. */
+    /** When a scrub last succeeded, in milliseconds since 1970. Absent if none has since the member started. */
     verifiedAtMs: Type.Optional(Type.Number()),
     /** From 0 to 1. Absent unless a scrub is running. */
     progress: Type.Optional(Type.Number()),
   }),
   conditions: Type.Array(SentConditionShape),
-  /** Without settings and issuers. Absent until it has been collected. */
+  /** Machine information, without settings and issuers. Absent until it has been collected. */
   machine: Type.Optional(MachineShape),
   /** Set if the member was asked to renew the evidence of its conditions, and could not do so in time. */
   isUnconfirmed: Type.Optional(Type.Boolean()),

@@ -69,7 +69,7 @@ function newestOf(members: readonly JudgedMember[]): JudgedMember | undefined {
   )[0];
 }
 
-/** The member to force if none is outdated. Nothing is known about the data of those that do not respond. */
+/** The member to use for a forced recovery if none is outdated. The data of unreachable members is unknown. */
 export function survivorIn(answering: readonly JudgedMember[]): Pick<Remedies, "choice" | "survivor"> {
   const survivor = newestOf(answering)?.name;
   if (survivor === undefined) return {};

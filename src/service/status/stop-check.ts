@@ -17,7 +17,7 @@ import {
   type VoterReport,
 } from "./stop-verdict";
 
-/** Has a member ask its KMS or key command now. Its conditions then have the result. */
+/** Makes a member query its KMS or key command now. The result then appears in the member's conditions. */
 export const masterKeyMethod = peerMethod("check-master-key", noBody, noBody, 3_500);
 
 export interface StopReport extends StopVerdict {

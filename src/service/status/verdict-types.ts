@@ -47,7 +47,7 @@ export interface Remedies {
   readonly safe: readonly string[];
   /** A forced recovery, which can lose acknowledged writes. Absent if it would be wrong or have no effect. */
   readonly forced?: string;
-  /** Says which member to force, and why. */
+  /** Says which member to use for a forced recovery, and why. */
   readonly choice?: string;
   /** The name of that member, if it responds. */
   readonly survivor?: string;

@@ -312,7 +312,8 @@ function* outages(cluster: Cluster): Generator<Verdict> {
     const down = voters.filter((voter) => !isFresh(voter));
     // Forcing this member would revive a cluster that has been replaced.
     const isReplaced = managed?.waiting.some(({ reason }) => reason === "other-cluster") === true;
-    // Members that run in another cluster or on an incompatible release must be neither started nor given up as lost. The condition has the remedy.
+    // Do not advise starting or giving up members that are running in another cluster or on an incompatible release.
+    // The condition that reports them includes the remedy.
     const remedies: Remedies = foreignPeersIn(cluster.conditions)
       ? { safe: [] }
       : outage === undefined || isReplaced

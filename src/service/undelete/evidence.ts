@@ -28,7 +28,7 @@ export interface Survivors {
   hasLease(id: bigint): boolean;
 }
 
-/** A deletion before the one that was found. Its revision is that of its first removal. */
+/** A deletion that precedes the one found. `revision` is the revision of its first removal. */
 export interface EarlierDeletion extends Instant {
   readonly keys: number;
 }
@@ -41,7 +41,10 @@ interface ExactFinding {
   readonly mayBeEarlier: boolean;
   /** The same writer's removals just before, which count as another deletion, but may belong to the same accident. */
   readonly earlier: EarlierDeletion | undefined;
-  /** Under a prefix: of the deletions before those, the one with the most missing keys, if it has more than the latest. */
+  /**
+   * Only for a prefix: the deletion before `earlier` that has the most missing keys, if it has more missing keys than
+   * the latest deletion.
+   */
   readonly larger: EarlierDeletion | undefined;
 }
 
@@ -52,7 +55,7 @@ class Latest {
   readonly period: Period;
   #earlier: EarlierDeletion | undefined;
   #isComplete = false;
-  /** The deletions under a prefix, and each writer's oldest. */
+  /** All deletions found under a prefix, and the oldest deletion of each writer. */
   readonly #periods: Period[] = [];
   readonly #oldestByWriter = new Map<string, Period>();
 
@@ -76,7 +79,7 @@ class Latest {
     else this.#earlier = { revision, timeMs, keys: keys + (this.#earlier?.keys ?? 0) };
   }
 
-  /** Makes the removal part of a candidate for `larger`. */
+  /** Adds the removal to its writer's oldest deletion, or starts a new one. These are the candidates for `larger`. */
   group(removal: Removal): void {
     const writer = writerNameOf(removal);
     if (this.#oldestByWriter.get(writer)?.extend(removal) === true) return;

@@ -15,7 +15,7 @@ import { boundsOf, mayBeOwnKey, type Target } from "./target";
 export interface Removal {
   readonly revision: Revision;
   keys: number;
-  /** How many of them the scanned store lacks, or is still deleting. */
+  /** The number of these keys that are absent from the scanned store, or whose deletion is still in progress. */
   missing: number;
   readonly firstKey: string;
   lastKey: string;

@@ -20,7 +20,7 @@ export interface Deletion {
   readonly writer?: Writer | undefined;
   /** False if `revision` is only the last state that the backups have before the deletion. */
   readonly isExact: boolean;
-  /** Earlier deletions of the target that may be the accident, but are not undone. The largest is first. */
+  /** Earlier deletions of the target that are not undone, but may be the accidental one. Sorted largest first. */
   readonly omitted?: readonly EarlierDeletion[];
 }
 

@@ -45,7 +45,7 @@ export const instantText = ({ revision, timeMs }: Instant): string =>
 
 const listedGapsMax = 5;
 
-/** Times have whole seconds, so only the revision tells on which side of a boundary a write is. */
+/** Includes the revision, because times in whole seconds cannot show whether a write is before or after a boundary. */
 const boundaryText = ({ revision, timeMs }: Instant): string =>
   `revision ${revision}${timeMs === undefined ? "" : ` (${formatTime(timeMs)})`}`;
 
@@ -123,7 +123,10 @@ export class Search {
     else this.#gaps.push({ from, until });
   }
 
-  /** Completes "The search ...". `withEarlier` includes the time before all that was searched. */
+  /**
+   * Describes what was not searched, as the rest of a sentence that starts with "The search". With `withEarlier`, also
+   * mentions the time before the searched range.
+   */
   unsearchedText(withEarlier: boolean): string | undefined {
     const gaps = this.#gaps
       .slice(0, listedGapsMax)
@@ -134,7 +137,7 @@ export class Search {
     if (this.#gaps.length > gaps.length)
       gaps.push(`in ${plural(this.#gaps.length - gaps.length, "earlier period")}`);
     const start = this.reached.backups ?? this.reached.history;
-    // The backup's revision is older than the time at which the search has stopped.
+    // If the search stopped at its time limit, the backup's revision is older than that time.
     const isCutOff = start !== undefined && start.timeMs === this.#earliestMs;
     const parts = [
       gaps.length > 0 &&

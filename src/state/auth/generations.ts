@@ -61,8 +61,8 @@ export class CredentialGenerations {
   }
 
   /**
-   * Prepares the revocation for a user whom a restore or the setup file removes. It waits until the name is reused,
-   * because undoing that must bring the user back with working certificates.
+   * Prepares the certificate revocation for a user whom a restore or the setup file removes. The revocation is
+   * deferred until the name is reused, because undoing the removal must bring the user back with working certificates.
    */
   reserve(name: string, atMs: number): void {
     this.#reserved.set(name, Math.max(this.#latest(name) + 1, atMs));

@@ -51,7 +51,7 @@ export interface SecretFile {
 
 /**
  * Reads one secret per line. A member uses the first and accepts all. Errors never contain the file's content.
- * `warn` is called for a paste mistake. The file is read once, because it may be a pipe.
+ * `warn` is called if a secret looks like a copy-and-paste mistake. The file is read once, because it may be a pipe.
  */
 export function readSecretFile(path: string, isSecure: boolean, warn?: Warn): SecretFile {
   const content = naming(path, () => readSmallFile(path, fileBytesMax));
@@ -84,7 +84,7 @@ function proofsIn(path: string, content: Buffer, warn?: Warn): readonly Secret[]
     throw new Error(
       `the secret is too weak: each line requires at least ${charactersMin} random characters; ${advice}`,
     );
-  // If its file starts with a byte-order mark, release 0.8.0 includes the mark in the secret that it proves.
+  // If the secret file starts with a byte-order mark, release 0.8.0 treats the mark as part of the secret.
   return secrets.flatMap((secret) => [new Secret(secret), new Secret(mark + secret)]);
 }
 

@@ -78,7 +78,7 @@ export class Lane implements ClientReceiver {
   #stream: ClientStream | undefined;
   #silence: Silence | undefined;
   #pingSentAtMs: number | undefined;
-  /** The id of the peer's process run, from the handshake response. */
+  /** Identifies the peer's current process. Taken from the handshake response. */
   #incarnation: bigint | undefined;
   /** The end of this member's log, as it was sent in the last handshake. */
   #introducedLogEnd: LogEnd | undefined;

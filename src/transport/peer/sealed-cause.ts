@@ -30,7 +30,7 @@ export function sealCause(
   return secret && seal(cipherOf(secret, question), cause);
 }
 
-/** Undefined if the member does not wait, or has none of `secrets`. */
+/** Asks a member why it is waiting. Returns undefined if it is not waiting, or has none of `secrets`. */
 export async function askCause(
   client: RestClient,
   secrets: readonly Uint8Array[],

@@ -25,7 +25,10 @@ export class SecretGate {
   /** Connections without the secret, which end when it becomes required. */
   readonly #tolerated = new Set<Duplex>();
 
-  /** `isRequired` is false while a cluster is being switched to managed mode, so that members without --peers can connect. */
+  /**
+   * `isRequired` is false while a cluster is being switched to managed mode, so that members without --peers can
+   * connect.
+   */
   constructor(
     private readonly secrets: readonly Secret[],
     readonly isRequired: () => boolean,

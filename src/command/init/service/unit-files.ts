@@ -7,7 +7,7 @@ import type { Warn } from "./settings";
 import type { MachineSurvey } from "./survey";
 import { isVisibleToService, isWithin, paths, realPathOf, serviceIds, textIn, unitProperty } from "./system";
 
-/** The start of the checksum of the previous release's unit. */
+/** The checksum prefix of the previous release's unit file. */
 const releasedUnit = "ff03f9bfff70cdf3";
 
 export const isReleasedUnit = (text: string): boolean => checksumOf(text).startsWith(releasedUnit);

@@ -1,4 +1,4 @@
-/** The record of a large file. */
+/** Tests how a large setup file is stored once a majority has agreed on it. */
 import { expect, test } from "bun:test";
 import { hash } from "node:crypto";
 import { agreedSetupKind, listedMax } from "../../../state/setup";
@@ -22,7 +22,7 @@ test("a large file is stored in several parts, and a smaller one removes its obj
   const parts = () => scene.member.state.namedRecords.count(agreedSetupKind);
   expect(parts()).toBeGreaterThan(2);
   await expectDiffering(scene, "");
-  // The record of that condition does not hold all the quotas, but none counts as removed.
+  // The record behind `setup-access` is too small for all the quotas, but none may be reported as removed.
   await expectStatus(scene, node!, "verified", "setup-access");
 
   await scene.apply({ users: users.slice(0, 52).map((one) => ({ ...one, roles: [] })) });

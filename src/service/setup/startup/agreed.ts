@@ -13,13 +13,19 @@ export interface Agreed {
   /** A bcrypt hash of the whole file, including its passwords. */
   readonly hash: string;
   readonly file: SetupFile;
-  /** The last listed values of root, authentication and the backup settings. Omitting these from a file does not remove them. */
+  /**
+   * The last listed values of root, authentication and the backup settings. Omitting these from a file does not remove
+   * them.
+   */
   readonly lasting: SetupFile;
   /** The labels of the objects that `keelson apply` has changed since the file took effect. */
   readonly overridden: readonly string[];
 }
 
-/** Returns a predicate for whether an object in `objects` has the value in `file` or in `lasting`. An absent object matches if `file` omits it. */
+/**
+ * Returns a predicate for whether an object in `objects` has the value in `file` or in `lasting`. An absent object
+ * matches if `file` omits it.
+ */
 export function matcherOf(
   { file, lasting }: Agreed,
   objects: Objects,
@@ -62,7 +68,8 @@ export class AgreedRecord {
       users.push(password === undefined ? user : { ...user, password: await hashOf(name, password, plan) });
     }
     const before = this.value?.lasting ?? {};
-    // A refused list is not applied. Keep the earlier one, so that the next rotation finds the recipients unchanged.
+    // A rejected recipient list is not applied. Keep the previous list, so that the next rotation finds the recipients
+    // unchanged.
     const isRefused = file.recipients !== undefined && weakensEncryption(file.recipients, plan);
     const lasting = {
       users: [...users, ...(before.users ?? [])].filter(({ name }) => name === rootName).slice(0, 1),
@@ -74,8 +81,8 @@ export class AgreedRecord {
   }
 
   /**
-   * Marks the objects that `keelson apply` changes. Otherwise, if such a change is revoked before the same file is rolled
-   * out, the object would match the previous file again, and the rollout would undo the revocation.
+   * Marks the objects that `keelson apply` changes. Otherwise, if such a change is revoked before the same file is
+   * rolled out, the object would match the previous file again, and the rollout would undo the revocation.
    */
   async planCommand(setup: Setup, plan: Plan): Promise<void> {
     if (this.value === undefined) return;
@@ -103,8 +110,8 @@ export class AgreedRecord {
   }
 
   /**
-   * Writes `agreed` if it differs from the record. Setting the same password again produces a new salted hash, so this also
-   * records a user's current hash if both hashes match the plaintext password in `known`.
+   * Writes `agreed` if it differs from the record. Setting the same password again produces a new salted hash, so this
+   * also records a user's current hash if both hashes match the plaintext password in `known`.
    */
   async #planUpdate(agreed: Agreed, known: Setup["users"], plan: Plan): Promise<void> {
     const next = structuredClone(agreed);

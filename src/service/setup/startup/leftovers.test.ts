@@ -19,7 +19,10 @@ const onlyRoot = { users: [{ name: "root", password: "one" }] };
 const expectAccess = (scene: Scene, part: string) =>
   expectStatus(scene, scene.cluster.nodes[0]!, part, "setup-access");
 
-/** Release 0.8.0 has applied `earlier`, whose objects it did not delete, and the upgrade comes with `later`. */
+/**
+ * Simulates an upgrade from release 0.8.0, which applied `earlier` and never deleted objects. The upgraded member runs
+ * with `later`.
+ */
 async function upgraded(earlier: Setup, later: Setup): Promise<Scene> {
   const scene = await startedWith(earlier);
   await rollOut(scene, undefined);
@@ -32,7 +35,7 @@ async function upgraded(earlier: Setup, later: Setup): Promise<Scene> {
 test("only access that came from the file is reported, until it is deleted or applied on purpose", async () => {
   const scene = await upgraded(setupWith("one"), onlyRoot);
   await scene.apply({ users: [{ name: "manual", noPassword: true }] });
-  // An edit must neither delete nor forget it.
+  // Editing the file must neither delete the leftover access nor stop reporting it.
   await rollOut(scene, { ...onlyRoot, protectedPrefixes: ["web/"] });
   await expectAccess(
     scene,

@@ -1,6 +1,7 @@
 /**
- * Reports the objects that outlive their entry in the setup file: release 0.8.0 and earlier did not delete them, a standby
- * copies them, or a restore with users has brought them back. Also reports a member that has lost `--apply-file`.
+ * Reports the objects that outlive their entry in the setup file: release 0.8.0 and earlier did not delete them, a
+ * standby copies them, or a restore with users has brought them back. Also reports a member that has lost
+ * `--apply-file`.
  */
 import { hash } from "node:crypto";
 import { type Condition, failed, notChecked, verified } from "../../../base/domain/condition";

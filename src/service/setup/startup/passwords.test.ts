@@ -1,4 +1,4 @@
-/** A password is an object of its own, and matches the previous file by its hash. */
+/** A password is tracked separately from its user, and is compared with the previous file by its hash. */
 import { expect, test } from "bun:test";
 import { silentLogger } from "../../../base/log";
 import { RequiredAuthentication } from "../required-authentication";

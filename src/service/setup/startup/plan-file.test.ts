@@ -1,4 +1,7 @@
-/** Rule 3: an object that no longer matches the previous file is left alone, and every other one is set as listed. */
+/**
+ * Rule 3 in `service/setup/README.md`: an object that no longer matches the previous file is left unchanged, and every
+ * other object is set as listed.
+ */
 import { describe, expect, test } from "bun:test";
 import type { Setup } from "../setup";
 import { issuerWith, setupWith } from "../test-support";

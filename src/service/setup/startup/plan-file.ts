@@ -1,4 +1,4 @@
-/** Rules 2 and 3: plans what a file changes when it takes effect. */
+/** Plans the changes that a setup file makes when it takes effect (rules 2 and 3 in `service/setup/README.md`). */
 import { inByteOrder, rootName } from "../../../state/auth/auth-table";
 import { storedSchedule } from "../../../state/backup-records";
 import type { Plan, SetupObject } from "../section";

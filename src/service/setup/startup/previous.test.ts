@@ -1,4 +1,4 @@
-/** The upgrade from release 0.8.0, which has recorded only hashes of its file, and the flags that it has used. */
+/** Tests the upgrade from release 0.8.0, which recorded only hashes of its setup file and the flags it had used. */
 import { describe, expect, test } from "bun:test";
 import { Cluster, type Node } from "../../../../test/sim/cluster";
 import { generateIdentity } from "../../../base/crypto/age/keys";
@@ -33,7 +33,7 @@ const waits = "not-checked: Changes to the setup file are not applied during an 
 const belowTheLevel = (): Scene =>
   new Scene(new Cluster(1, 1, { newestLevel: agreedSetupLevel - 1 }).start());
 
-/** The level rises at the next restart. */
+/** Lets the feature level rise at the next restart. */
 function allowRaise({ cluster }: Scene): void {
   for (const { options } of cluster.nodes) Object.assign(options, { newestLevel });
 }

@@ -1,4 +1,7 @@
-/** Determines the previous file for rules 2 and 3, including after a recovery or an upgrade from release 0.8.0 or earlier. */
+/**
+ * Determines the previous setup file for rules 2 and 3 in `service/setup/README.md`, including after a recovery or an
+ * upgrade from release 0.8.0 or earlier.
+ */
 import { agreedSetupLevel } from "../../../base/feature-level";
 import { type BackupSchedule, storedSchedule } from "../../../state/backup-records";
 import { appliedFilesKind, baselineKind, comparedSetupKind, replacedUsersKind } from "../../../state/setup";
@@ -10,7 +13,7 @@ import type { SetupFile, Source } from "./sources";
 
 export interface Previous {
   readonly file: SetupFile;
-  /** Whether the object has been created, changed or deleted by other means. */
+  /** Whether the object has been created, changed or deleted outside the setup file. */
   readonly isChanged: (object: SetupObject) => boolean;
 }
 
@@ -21,7 +24,10 @@ export function isAppliedByEarlierRelease({ name }: Source, { namedRecords }: St
   return name === "file" && namedRecords.count(appliedFilesKind) > 0;
 }
 
-/** Whether this cluster has not compared the source yet. Any existing record then comes from a backup or snapshot. */
+/**
+ * True if this cluster has never compared its state with the file or flags. Any existing record of them then comes
+ * from a backup or snapshot.
+ */
 export function isRestored({ name }: Source, { namedRecords }: State): boolean {
   return namedRecords.get(comparedSetupKind, name) === undefined;
 }
@@ -54,7 +60,10 @@ function compared({ name }: Source, agreed: Agreed, state: State): Previous {
   return { file: agreed.file, isChanged };
 }
 
-/** Earlier releases stored only hashes, so every object is left alone. Authentication is still enabled, as they did at each start. */
+/**
+ * Earlier releases stored only hashes of the file, so every object is left unchanged. The exception is authentication,
+ * which those releases enabled at each start if the file required it.
+ */
 function inheritedFile(file: SetupFile): Previous {
   return { file, isChanged: ({ kind }) => kind !== "authentication" || file.authentication !== true };
 }
@@ -75,7 +84,9 @@ function inheritedFlags({ backup, recipients }: SetupFile, { namedRecords }: Sta
   return { file: {}, isChanged: ({ kind }) => (kind === "backup" ? isUsed.backup : isUsed.recipients) };
 }
 
-/** Marks the source as compared. Once a return to release 0.8.0 is impossible, also deletes that release's records. */
+/**
+ * Marks the source as compared. Once a downgrade to release 0.8.0 is impossible, also deletes that release's records.
+ */
 export function planCompared({ name }: Source, plan: Plan): void {
   const { namedRecords, featureLevel } = plan.member.state;
   if (namedRecords.get(comparedSetupKind, name) === undefined) plan.record(comparedSetupKind, name, {});

@@ -19,10 +19,13 @@ export function weakensEncryption(listed: readonly string[], { member: { state }
   return listed.length === 0 || checksumsOf(listed).some((one) => replaced.includes(one));
 }
 
-/** Release 0.5.0 did not record replaced recipients, so those of its file count as replaced unless they are in use. */
+/**
+ * Release 0.5.0 did not record replaced recipients. So the recipients in a file that it applied count as replaced,
+ * unless they are in use.
+ */
 export function planUntrackedRecipients(listed: readonly string[] | undefined, plan: Plan): void {
   const stored = storedSchedule(plan.member.state.namedRecords);
-  // The first change only enabled encryption.
+  // The first change only enabled encryption, so it replaced no recipient.
   if (stored === undefined || (stored.recipientChanges ?? 0) - (stored.trackedChanges ?? 0) < 2) return;
   const replacedRecipients = replacedOf(stored, checksumsOf(listed), stored.replacedRecipients);
   plan.record(backupScheduleKind, scheduleName, { ...stored, replacedRecipients });

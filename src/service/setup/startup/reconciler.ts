@@ -83,7 +83,7 @@ export class Reconciler {
     void this.#run();
   }
 
-  /** Resolves when the file is in effect, or is known to wait. Also resolves if the member stops. */
+  /** Resolves when the file is in effect or is known to be pending, or when the member stops. */
   async settled(): Promise<void> {
     const { member } = this.parts;
     while (!member.stopping && !this.#isSettled) await member.pause(10 * pollMs);

@@ -1,4 +1,4 @@
-/** Rule 2: what the previous file listed, and this one does not, is removed. */
+/** Rule 2 in `service/setup/README.md`: objects that the previous file listed and the new file omits are removed. */
 import { describe, expect, test } from "bun:test";
 import { storedSchedule } from "../../../state/backup-records";
 import { ruleFor } from "../../auth/oidc/identity";

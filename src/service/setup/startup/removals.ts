@@ -1,4 +1,7 @@
-/** Rule 2 within a role or an issuer that is otherwise left alone. No removal grants access. */
+/**
+ * Removes entries that the new file omits from a role or an issuer that is otherwise left unchanged (rule 2 in
+ * `service/setup/README.md`). A removal never grants access.
+ */
 import { create } from "@bufbuild/protobuf";
 import { type Permission, Permission_Type, RoleSchema } from "../../../proto/gen/etcd/auth_pb";
 import type { Issuer, Issuer_Rule as Rule } from "../../../proto/gen/keelson/command_pb";
@@ -36,7 +39,7 @@ function grantsByRange({ permissions = [] }: ListedRole): Map<string, Set<Permis
 
 const matchOf = (rule: Rule): string => ruleText({ ...rule, user: "" });
 
-/** The rules of `current` after the removals of an edit. */
+/** The rules of `current`, after applying the removals that an edit of the file makes. */
 export function rulesAfterRemovals(
   current: Issuer,
   before: ListedIssuer | undefined,

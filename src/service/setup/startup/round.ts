@@ -10,7 +10,7 @@ import { planUntrackedRecipients } from "./recipients";
 import type { Source } from "./sources";
 import type { Votes } from "./votes";
 
-/** Create it before counting the votes, so that the plan is refused if another file takes effect meanwhile. */
+/** Create a round before counting the votes, so that its plan is rejected if another file takes effect meanwhile. */
 export class Round {
   readonly #record: AgreedRecord;
   readonly #isInherited: boolean;
@@ -27,7 +27,7 @@ export class Round {
     this.#isRestored = isRestored(source, state);
   }
 
-  /** Whether the file would replace another one while members of release 0.8.0 may still apply theirs. */
+  /** Whether the file would replace another file while members on release 0.8.0 may still apply their own. */
   get waitsForUpgrade(): boolean {
     const replacesFile = this.source.name === "file" && (this.#isInherited || !this.#isRestored);
     return replacesFile && this.plan.member.state.featureLevel < agreedSetupLevel;

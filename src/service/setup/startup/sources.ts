@@ -1,4 +1,7 @@
-/** What a member runs with: its `--apply-file`, and its `--backup-*` flags. Each is agreed on separately. */
+/**
+ * The two sources of a member's setup: `--apply-file` and the `--backup-*` flags. A majority must agree on each
+ * separately.
+ */
 import type { ServerOptions } from "../../../config/server-options";
 import { backupSectionOf } from "../sections/backup";
 import type { Setup } from "../setup";

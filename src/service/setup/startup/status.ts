@@ -60,7 +60,7 @@ function withDetail(condition: Condition, detail: string): Condition {
 
 export class Status {
   readonly #words: (typeof wordsOf)[SourceName];
-  /** Such as "The setup file is". */
+  /** The start of a sentence, such as "The setup file is". */
   readonly #subject: string;
 
   constructor(private readonly source: SourceName) {
@@ -99,7 +99,9 @@ export class Status {
     return report(this.#words.condition, `${this.#subject} not applied yet: ${problem}.`);
   }
 
-  /** Names the objects that differ from `agreed`, the file in effect. Flags that match the cluster have no condition. */
+  /**
+   * Names the objects that differ from `agreed`, the file in effect. Flags that match the cluster have no condition.
+   */
   inEffect(agreed: SetupFile, state: State): Condition | undefined {
     const { condition, noun, fix } = this.#words;
     const [listed, now] = [objectsOf(agreed, state), objectsIn(state)];

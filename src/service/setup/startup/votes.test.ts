@@ -1,4 +1,4 @@
-/** Rule 1: a file takes effect when a majority of the voters run with it. */
+/** Rule 1 in `service/setup/README.md`: a file takes effect when a majority of the voters run with it. */
 import { expect, test } from "bun:test";
 import { peerUrl } from "../../../../test/sim/cluster";
 import { isPassword } from "../../auth/passwords";

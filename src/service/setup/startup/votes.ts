@@ -1,4 +1,6 @@
-/** Rule 1: finds out whether a majority of the voters run with the same file as this member. */
+/**
+ * Checks whether a majority of the voters run with the same file as this member (rule 1 in `service/setup/README.md`).
+ */
 import { hash } from "node:crypto";
 import { Type } from "@sinclair/typebox";
 import { hex16 } from "../../../base/ids";

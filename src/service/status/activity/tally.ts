@@ -72,7 +72,7 @@ export class Tally {
   };
   slowRequests: SlowRequest[] = [];
   slowCount = 0;
-  /** The most requests that a key can have lost because its rows were dropped. */
+  /** An upper bound on the requests that are missing from a key's count because its rows were dropped. */
   droppedKeyRequests = 0;
 
   /** Adds one sampled request, which represents `weight` requests. */

@@ -59,7 +59,7 @@ function outdatedQuorum({ verdict: { cause, sentence, reasons } }: ClusterReport
   return cause === "outdated" ? critical("quorum", sentence, reasons.join(" ")) : undefined;
 }
 
-/** For a cluster in which all members respond. */
+/** The redundancy condition of a cluster in which all members respond. */
 function redundancy({ members, managed, conditions = [] }: ClusterReport, deployment: Deployment): Condition {
   const found = judgeVoters(members.filter(({ learner }) => !learner).length, deployment);
   const remedy =

@@ -49,8 +49,9 @@ export function decideTokenUpdate(facts: TokenFacts): CopyVerdict {
 }
 
 /**
- * The placeholder is a comment, because a member does not start with an empty token file. It counts as an edit of the
- * copy only if it replaces an edited copy. The random part keeps it from matching the recorded checksum of an earlier one.
+ * The placeholder is a comment, because a member does not start with an empty token file. A placeholder counts as an
+ * edit of the copy only if it replaces an edited copy. The random ID keeps it from matching the recorded checksum of
+ * an earlier placeholder.
  */
 export const placeholderOf = (randomId: string): string => `#disabled-${randomId}\n`;
 const isPlaceholder = (content: Buffer): boolean => /^#disabled-\S+\n$/.test(String(content));
