@@ -83,7 +83,9 @@ function compiledHere(): string {
   return outfile;
 }
 
-/** Returns etcd, or what `against` names: this build, the last release, or an executable. */
+/**
+ * Returns the server to compare with: etcd by default, or else this build, the last release, or the given executable.
+ */
 async function opponent(against: string | undefined): Promise<Subject> {
   if (against === undefined) return { name: `etcd ${(await ensureEtcd()).version}`, kind: "etcd" };
   if (against === "self") return { name: "without the flags", kind: "keelson", executable: ourExecutable() };

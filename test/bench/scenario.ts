@@ -73,7 +73,7 @@ export interface Scenario {
   readonly pairs?: number;
   /** What `--phases` can select. */
   readonly phases?: readonly string[];
-  /** What the goals refer to, if not to etcd: the last release, or this build without `ownFlags`. */
+  /** The baseline for the goals: the last release, or this build without `ownFlags`. Defaults to etcd. */
   readonly against?: typeof lastRelease | "self";
   /** Flags that only our side gets. */
   readonly ownFlags?: (scratch: string, executable: string) => readonly string[];

@@ -386,7 +386,7 @@ test("backups that flags and commands schedule can be verified, restored and fet
   await serve("backups to a folder", async () => {
     await untilBackedUp(url);
     expect(run("backups by command")).toMatch(/^Schedule: +@?daily$/m);
-    // The next flags replace only a schedule that matches these.
+    // Set the schedule back to match the current flags. Otherwise the flags of the next start would not replace it.
     expect((await setSchedule(url, { when: "1h", to: [join(folder, "backups")] })).ok).toBe(true);
     for (const key of ["a", "b", "c"]) await put(url, key, "1");
     moment = await momentBetween();

@@ -15,13 +15,15 @@ import { until } from "../tools/until";
 let cluster: FolderCluster;
 afterEach(() => cluster[Symbol.asyncDispose]());
 
-/** `data` is one of the data directories of 0.5.0, or a new one. */
+/** `data` names a data directory: either one that 0.5.0 wrote, or a new one. */
 function memberOn(data: string): RecipientsMember {
   cluster = unpackRecipients();
   return new RecipientsMember(cluster, data, JSON.parse(cluster.read("identities.json")) as Identities);
 }
 
-/** The first start on the data of 0.5.0 also waits for the feature level. */
+/**
+ * Waits until the setup file is in effect. On the first start with data from 0.5.0, the feature level must rise first.
+ */
 const untilInEffect = ({ url }: { readonly url: string }): Promise<void> =>
   until("the file is in effect", async () =>
     /setup file is applied|differs from the setup file/.test(
@@ -30,7 +32,7 @@ const untilInEffect = ({ url }: { readonly url: string }): Promise<void> =>
   );
 
 // A step is "listed=in effect", where "-" omits the field. Each step also has its own destination, except "same".
-// Recipients that a command has changed are left alone until a file has listed them.
+// After a command has changed the recipients, a setup file can replace them only once a file has listed the new ones.
 test.each([
   ["0.5.0", "A", "B", "same=B C=B B=B C=C"],
   ["0.5.0", "A", "B", "same=B -=B A=B"],
@@ -66,7 +68,10 @@ test.each([
 const hasReplaced = (dataDir: string): boolean =>
   Bun.spawnSync(["grep", "-rq", '"replacedRecipients":.[0-9]', dataDir]).success;
 
-/** A single member that is restarted with other files. The functions resolve with the names of the recipients in effect. */
+/**
+ * Controls a single member that is restarted with different setup files. `inEffect`, `restartWith` and `recoverWith`
+ * resolve with the names of the recipients in effect.
+ */
 function restartable(data: string, to: string, keep: string) {
   const member = memberOn(data);
   const backup = Object.assign(member.backup, { to, keep });
@@ -127,7 +132,7 @@ test("a recovery to an earlier point knows the recipients that were replaced lat
   await backUp();
   expect(await inEffect()).toBe("C");
   expect(await restartWith("BC")).toBe("C");
-  // No file has set the inherited recipient, so it is left alone until one has listed it.
+  // The recipient C came from the recovery, not from a file, so a file must list C before another file can replace it.
   expect(await restartWith("C")).toBe("C");
   expect(await restartWith("D")).toBe("D");
 });

@@ -1,4 +1,4 @@
-/** `--check` names each setting that would have no effect, also beside a configuration file. */
+/** `--check` reports each setting that would have no effect, including when a configuration file is used. */
 import { expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -101,7 +101,7 @@ if (isFullLevel)
     await catchUp(first, 0);
     await restart(second);
     await catchUp(third, 1, release);
-    // Keep at least one member on the release. Otherwise the feature level rises, which prevents a rollback.
+    // Keep at least one member on the last release. Otherwise the feature level rises, which prevents a rollback.
     await restart(first, release);
     await restart(third);
     for (const member of [second, third]) await restart(member, release);

@@ -1,4 +1,6 @@
-/** A running cluster is never below `floorLevel`: not a new one, not a restored one, and not one that 0.8.0 has left there. */
+/**
+ * A running cluster is never below `floorLevel`, whether it is new, restored, or was left at a lower level by 0.8.0.
+ */
 import { expect, test } from "bun:test";
 import { readdirSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +19,7 @@ const levelOf = async ({ server }: ClusterMember) => (await overviewOf(server!))
 const keelson = ({ clientUrl }: ClusterMember, words: string) =>
   runToEnd([...keelsonCommand(), ...words.split(" "), `--endpoints=${clientUrl}`]);
 
-/** Three founders, of which none runs yet. */
+/** Creates three initial members without starting them. */
 async function founders() {
   const cluster = new Cluster({ size: 0, kind: "keelson" });
   const members = [await cluster.newMember(), await cluster.newMember(), await cluster.newMember()] as const;
@@ -55,7 +57,7 @@ test("a restored cluster has every feature with two of three members", async () 
   const file = join(scratchDir("snapshot"), "source.db");
   await using cluster = await founders();
   const [first, second, third] = cluster.members;
-  // The snapshot has the lower level of a cluster with the same names and addresses.
+  // Take a snapshot at the lower feature level, from a cluster with the same member names and addresses.
   await Promise.all(cluster.members.map((one) => one.start(released())));
   await until("0.8.0 has its level", async () => (await levelOf(first)) === floorLevel);
   keelson(first, "ctl put kept 1");
@@ -78,7 +80,7 @@ test("a cluster that 0.8.0 has left at level 1 reaches the floor with one upgrad
   await Promise.all([first.start(released()), second.start(released())]);
   expect(await levelOf(first)).toBe(1);
   await second.stop();
-  // With this timeout, the member of 0.8.0 becomes the leader.
+  // The long election timeout ensures that the member running 0.8.0 becomes the leader.
   const upgraded = await second.start({ flags: ["--election-timeout=20000"] });
   expect(await second.cluster.leader()).toBe(first);
   expect(upgraded.log()).not.toContain("an internal proposal failed");
@@ -111,7 +113,7 @@ test("a member of a cluster that holds level 8 refuses to start, or stays out, u
   expect(await member.refused({ env: holdOfEight })).toMatchObject({ log: advice });
   expect(files()).toEqual(before);
 
-  // Without its own hold it starts, but must not raise the level against the others.
+  // Without its own hold the member starts, but it must not raise the feature level beyond what the others allow.
   const premature = await member.launch();
   await untilAnswered("its status names the cause", async () => {
     const { conditions } = await overviewOf(premature);

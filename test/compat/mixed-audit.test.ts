@@ -1,4 +1,4 @@
-/** The audit log during a rolling upgrade from 0.8.0, which does not know the results of jobs. */
+/** The audit log during a rolling upgrade from 0.8.0, which does not support entries for job results. */
 import { expect, test } from "bun:test";
 import { startCluster } from "../tools/cluster";
 import { ensureReleased } from "../tools/released";

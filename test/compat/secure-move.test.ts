@@ -1,4 +1,4 @@
-/** Moves managed clusters of the last release to `--secure`, in the ways that the manual describes. */
+/** Migrates managed clusters of the last release to `--secure`, following each procedure in the manual. */
 import { afterEach, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -76,7 +76,7 @@ test("systemd settings with a certificate directory move by the manual's steps, 
   let program = [ensureReleased()];
   const run = (words: string) => runToEnd([...program, ...words.split(" ")], { cwd });
   run("init systemd .");
-  // `--secure` rejects this secret, so step 1 applies.
+  // `--secure` rejects the existing cluster secret, so replace it as step 1 of the manual says.
   writeFileSync(join(cwd, "secrets/cluster-secret"), `${randomBytes(32).toString("base64url")}\n`);
   run(`certs ${cluster.members.map(({ name }) => `${name}=127.0.0.1`).join(" ")}`);
   mkdirSync(join(cwd, "backups"));
@@ -176,7 +176,7 @@ test("a cluster without TLS moves with one restart of each member, and gets auth
 
   await m1.stop();
   await cluster.launch(m1);
-  // Its peer URL has changed, so it waits for the others.
+  // The peer URL of m1 has changed, so m1 waits for the other members.
   await logs(m1, "could not confirm its peer URL");
   await until(
     "the others write",

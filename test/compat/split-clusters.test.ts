@@ -15,7 +15,9 @@ import { until, untilAnswered } from "../tools/until";
 let cluster: Cluster;
 afterEach(() => cluster.kill());
 
-/** Starts the named member on the last release, so that the cluster stays at a feature level that it supports. */
+/**
+ * Starts the named member on the last release, which keeps the cluster at a feature level that this release supports.
+ */
 const withOlderMember = (name: string) => ({
   firstStart: (member: ClusterMember) => (member.name === name ? { executable: ensureReleased() } : {}),
 });

@@ -1,6 +1,7 @@
 /**
- * A rolling upgrade from the last release with a hold, the return to that release, and the final upgrade. The cluster has
- * managed mode, `--secure`, encryption, compression, encrypted backups, a standby, and all of `upgrade-features.ts`.
+ * A rolling upgrade from the last release with the feature level held, a rollback, and the final upgrade. The cluster
+ * uses managed mode, `--secure`, encryption, compression, encrypted backups, a standby, and every feature in
+ * `upgrade-features.ts`.
  */
 import { expect, test } from "bun:test";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -93,7 +94,7 @@ const sendTo =
     });
   };
 
-/** Starts the standby, or replaces its executable. */
+/** Starts the standby, or restarts it with another executable. */
 async function startStandby(options: { executable?: string; env?: Record<string, string> }): Promise<void> {
   await standby?.stop();
   const flags = [
@@ -174,7 +175,7 @@ async function expectHealthyOrSlow(program: readonly string[], warnings: string[
   );
   const { code, output } = await run(program, "status -w json");
   const { verdict, endpointProblems } = JSON.parse(output) as OverviewJson & { endpointProblems: unknown[] };
-  // The check of revoked credentials causes such rejections.
+  // Ignore rejected logins: the test causes them when it checks revoked credentials.
   const reasons = reasonsBesidesSlowness(verdict).filter(
     (one) => !one.includes("rejected: invalid password or token"),
   );
@@ -192,7 +193,10 @@ function holding(level: number): Record<string, string> {
 
 const overview = async () => (await (await request("root", 0, "/api/v1/overview")).json()) as OverviewJson;
 
-/** Its priority would make m3 the leader too, but only after 10 s, in the middle of a stage. */
+/**
+ * Transfers leadership to m3. Its priority would also make m3 the leader, but only after 10 s, in the middle of a
+ * stage.
+ */
 function makeThirdLead(): Promise<void> {
   const leads = async () => {
     const response = await request("root", 2, "/api/v1/status");
@@ -288,14 +292,14 @@ test.each([lastRelease])(
           () => servers.map((server) => server.log()),
         );
       const held = holding(releasedLevel);
-      // The leader is the last to change its build, in both directions.
+      // The leader is upgraded last, and rolled back last.
       await replace(0, own, held);
       await useFeatures("upgrading", own);
       for (const position of [1, 2]) await replace(position, own, held);
       await startStandby({ env: held });
       await useFeatures("held", own);
       await features.maintain();
-      // The release must be able to read what an apply by this build stores.
+      // The last release must be able to read what `keelson apply` stores on this build.
       writeFileSync(at("more.yaml"), JSON.stringify({ quotas: [{ prefix: "web/held/", bytes: 100 }] }));
       await succeed(own, "apply -f more.yaml");
       await succeed(own, "backup now");
@@ -311,7 +315,7 @@ test.each([lastRelease])(
 
       await startStandby({ executable: ensureReleased(), env: held });
       await replace(0, release, held);
-      // The release must also load a snapshot from this build.
+      // The last release must also load a snapshot from this build.
       await replace(1, release, held, true);
       await useFeatures("returning", release);
       await replace(2, release, held);

@@ -14,10 +14,10 @@ export interface Call {
 export type Send = (path: string, call?: Call) => Promise<Response>;
 
 interface Stage {
-  /** Unique in the test. */
+  /** Unique within the test. */
   readonly name: string;
   readonly send: Send;
-  /** Runs a command of the stage's build, and returns its output. */
+  /** Runs a CLI command with the stage's executable, and returns its output. */
   readonly command: (words: string) => Promise<string>;
   /** A token of the identity provider for the user "web". */
   readonly providerToken: string;
@@ -158,7 +158,7 @@ export class Features {
       );
   }
 
-  /** Confirms the restores, compacts, defragments, and starts to replace the data keys. */
+  /** Confirms the restores, compacts, defragments, and starts a rotation of the data keys. */
   async maintain(): Promise<void> {
     const send = this.members[0]!;
     const { restores } = JSON.parse(await text(send, "/restores")) as { restores: { id: string }[] };

@@ -1,4 +1,4 @@
-/** `--hold-feature-level` without managed mode, which `upgrade-all-features.test.ts` covers. */
+/** `--hold-feature-level` without managed mode. `upgrade-all-features.test.ts` covers managed mode. */
 import { expect, test } from "bun:test";
 import { join } from "node:path";
 import { newestLevel } from "../../src/base/feature-level";
@@ -79,7 +79,7 @@ test("a standby and its source return to the last release after a held upgrade, 
   await runWith("before", released());
   const held = await runWith("held", holding);
   await untilCondition(held.source, "Waiting: replacing the whole store");
-  // The release must be able to read this part of the standby's record.
+  // The last release must be able to read the report on the source, which is part of the standby's record.
   await until("the standby has a report on its source", async () =>
     (await overviewOf(held.standby)).conditions!.some(
       ({ name, state }) => name === "standby-source" && state !== "not-checked",

@@ -1,4 +1,4 @@
-/** From the last release to this build without a pause: one member after the other, under load. */
+/** An uninterrupted rolling upgrade from the last release to this build, under load. */
 import { beforeAll, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -125,7 +125,8 @@ test.each([lastRelease])(
   },
 );
 
-// Until the database commits, the new feature level is only in the Raft log, and the release fails while replaying it.
+// Until the database commits, the new feature level is only in the Raft log, and the last release fails while
+// replaying that log.
 test.each([
   { when: "after", batchInterval: "10ms" },
   { when: "before", batchInterval: "1h" },

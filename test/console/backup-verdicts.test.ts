@@ -1,4 +1,4 @@
-/** The pages about backups do not hide damage, or a change that somebody else has made. */
+/** The backup pages must not hide a corrupt backup, or a concurrent change by another user. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ afterAll(() => server.kill());
 test("a backup that fails its test is not restorable, until there is a new one", async () => {
   const run = async (action: string) =>
     visitor.ended(await visitor.submit((await visitor.get("/ui/backups")).form(action)));
-  // Neither the leader's next check, which is now a while away, nor a listing shows the damage.
+  // Run the leader's check now, so that the next one is not due during the test. A listing does not detect corruption.
   await fetch(`${server.url}/api/v1/backups/status?check=true`);
   for (const file of readdirSync(folder).filter((name) => name.includes(".db")))
     writeFileSync(join(folder, file), readFileSync(join(folder, file)).fill(7, 100, 200));
@@ -38,7 +38,7 @@ test("a backup that fails its test is not restorable, until there is a new one",
 
 test("an outdated schedule form keeps its input, and shows the schedule that it would replace", async () => {
   const path = "/ui/backups/schedule";
-  // Wrong input must not hide the other change.
+  // A validation error must not hide the concurrent change.
   for (const typed of [{ when: "nonsense" }, {}]) {
     await setSchedule(server.url, schedule);
     const form = (await visitor.get(path)).form(path);

@@ -1,4 +1,7 @@
-/** Creates and deletes Kubernetes objects as an API server does, through the REST API, and finds the forms that undo it. */
+/**
+ * Helpers that create and delete Kubernetes objects through the REST API, as an API server would, and find the
+ * undelete forms.
+ */
 import { type ObjectFields, objectJson } from "../../src/service/undelete/test-support";
 import type { RestoreClient } from "../tools/restores";
 import type { Visited } from "./visitor";
@@ -6,7 +9,7 @@ import type { Visited } from "./visitor";
 type Form = Visited["forms"][number];
 
 export const findPath = "/ui/restore/find";
-/** The rows of the list of deletions post to the same path as the search. */
+/** Identifies the search form by its fields, because the rows in the list of deletions post to the same path. */
 export const isSearch = ({ fields }: Form): boolean => fields.some(([name]) => name === "since");
 export const searchForm = ({ forms }: Visited): Form => forms.find(isSearch)!;
 export const pathOf = ({ url }: Visited): string => url.split("?")[0]!;

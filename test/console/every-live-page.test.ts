@@ -1,4 +1,4 @@
-/** Every live page through an outage, an ended session and the browser's Back button. */
+/** Tests every live page with an outage, an ended session and the browser's Back button. */
 import { testViews } from "./every-action/live-driver";
 import { views } from "./every-action/live-views";
 import { World } from "./every-action/world";

@@ -1,6 +1,6 @@
 /**
- * What depends on how a browser restores a page, in Debian's Firefox. Puppeteer drives it, because Playwright needs its
- * own build of Firefox or WebDriver BiDi commands that Firefox ESR does not have.
+ * Tests behavior that depends on how a browser restores a page, in Debian's Firefox. Uses Puppeteer, because
+ * Playwright needs its own build of Firefox or WebDriver BiDi commands that Firefox ESR does not have.
  */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type Browser, launch } from "puppeteer-core";

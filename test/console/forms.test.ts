@@ -1,4 +1,7 @@
-/** What the console does for every form and open page, on the executable. `every-action/` applies it to each action. */
+/**
+ * Tests the behavior common to all console forms and open pages, against the executable. The tests in `every-action/`
+ * check the same behavior for each action.
+ */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../tools/grpc-client";
@@ -84,7 +87,7 @@ test("a refused form returns with its input, and can be sent again when the caus
 
   await rest("DELETE", "/kv/full/a");
   await root.submit(refused.form("/ui/txn/run"));
-  // As after Back.
+  // Submit the form again, as a user would after pressing Back.
   await root.submit((await root.get(refused.url)).form("/ui/txn/run"));
   expect(await versionOf("full/b")).toBe(1);
 });
@@ -126,7 +129,7 @@ test("an ended session is no outage, and the sign-in leads back to the form with
   expect(await page.locator("#stale").innerText()).toContain("Your session has ended.");
   let polls = 0;
   page.on("request", (request) => void (request.url().includes("/ui/live") && polls++));
-  // Longer than the interval of each kind of update.
+  // Wait longer than the longest polling interval.
   await Bun.sleep(2_500);
   expect(polls).toBe(0);
 

@@ -1,4 +1,4 @@
-/** Hottest keys, in the console, REST and `keelson top`, under a load that is sampled. */
+/** The hottest keys in the console, the REST API and `keelson top`, under enough load that requests are sampled. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { KV } from "../../src/proto/gen/etcd/rpc_pb";
 import { GrpcClient } from "../tools/grpc-client";
@@ -19,7 +19,7 @@ let sent = 0;
 beforeAll(async () => void (server = await startKeelson()));
 afterAll(() => server.kill());
 
-/** Returns the hottest keys of REST, once they include these puts. */
+/** Sends the puts, and returns the hottest keys from the REST API once they include these puts. */
 async function load(keyOf: (at: number) => string): Promise<Activity["keys"]> {
   const client = new GrpcClient(server.url);
   for (let at = 0; at < puts; at += 50) {

@@ -30,12 +30,12 @@ beforeAll(async () => {
 });
 afterAll(() => server.kill());
 
-/** Oldest first. */
+/** Returns the matching audit log entries, oldest first. */
 async function entries(search: string): Promise<AuditPageJson["entries"]> {
   return (await api.ok<AuditPageJson>("GET", `/audit?search=${search}`)).entries.toReversed();
 }
 
-/** Waits for the newest job of this kind to end, and returns its entries. */
+/** Waits for the newest job of this kind to finish, and returns its audit log entries. */
 async function entriesOfJob(kind: string): Promise<AuditPageJson["entries"]> {
   const { jobs } = await api.ok<{ jobs: { id: string; kind: string }[] }>("GET", "/jobs");
   const { id } = jobs.find((job) => job.kind === kind)!;

@@ -1,4 +1,4 @@
-/** The previews of the key pages tell what their writes will do, and the watch misses nothing. */
+/** The previews on the key pages describe what a write will do, and the watch page misses no events. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { keelsonCommand, type Server, startKeelson } from "../tools/server";
 import { until } from "../tools/until";
@@ -297,7 +297,7 @@ test("a watch keeps its events and its pause after Back and after a restart", as
   expect(await keys()).toEqual(["watched/a"]);
   await says(page, "#watching", "Paused, 1 new");
 
-  // The page cannot reach the member until the event has happened, as if it had been written through another one.
+  // Keep the page offline until after the write, as if the key had been written through another member.
   await page.context().setOffline(true);
   await server.stop();
   server = await startKeelson({ dataDir: server.dataDir, port: server.port });

@@ -1,4 +1,4 @@
-/** Runs every kind of command that the pages about members print, also after a removal and after a forced recovery. */
+/** Runs every kind of command that the member pages print, including after a member removal and a forced recovery. */
 import { expect, test } from "bun:test";
 import { type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { startManagedCluster } from "../tools/managed-cluster";
@@ -11,7 +11,7 @@ import { type Visited, Visitor } from "./visitor";
 
 const keepsMembers = /^keelson (managed )?status| put greeting |^curl \S+$/;
 
-/** A command without its names, addresses and numbers. */
+/** Normalizes a command by removing its names, addresses and numbers. */
 function kindOf(command: string): string {
   return command
     .replace(/--(initial-cluster|peers|data-dir) \S+/g, "--$1")
@@ -19,7 +19,7 @@ function kindOf(command: string): string {
     .replace(/\b([\da-f]{16}|[mn]?\d+)\b/g, "N");
 }
 
-/** Uses the pages of one member, and keeps account of the commands that were printed and run. */
+/** Browses the console of one member, and tracks which commands were printed and which were run. */
 class Operator extends Shell {
   readonly visitor: Visitor;
   readonly #printed = new Set<string>();
@@ -38,7 +38,7 @@ class Operator extends Shell {
 
   async #succeeds(command: string): Promise<void> {
     const { code, out } = await this.run(command);
-    // The exit code of a status is its verdict.
+    // A status command reports the cluster's health in its exit code, so a nonzero code alone is not a failure.
     const isVerdict = /^keelson (managed )?status/.test(command) && !/^(keelson.*|error):/im.test(out);
     if (code !== 0 && !isVerdict) throw new Error(`${command}: exit code ${code}: ${out}`);
     this.#ran.add(kindOf(command));
@@ -50,7 +50,7 @@ class Operator extends Shell {
     await this.#succeeds(commands.find((one) => one.startsWith(tool) && !one.startsWith("keelson --"))!);
   }
 
-  /** Runs the first start command of a page. Placeholders are filled in as the page says. */
+  /** Runs the first command on the page that starts a member, with placeholders filled in as the page instructs. */
   async startFrom(path: string): Promise<Server> {
     const [command] = startCommands(await this.open(path, /keelson --/));
     const [client, peer] = await freePorts(2);
@@ -63,7 +63,7 @@ class Operator extends Shell {
     );
   }
 
-  /** Follows all links among the pages about members, and runs the commands that change no member. */
+  /** Follows all links between the member pages, and runs the commands that do not change any member. */
   async browse(): Promise<void> {
     const queue = new Set(["/ui/", "/ui/members"]);
     for (const path of queue) {
@@ -145,7 +145,7 @@ test("without managed mode", async () => {
     await operator.browse();
     await operator.startFrom("/ui/members");
     await operator.hasVoters("m1", "n9");
-    // Overview suggests the demo to a single member. `test/terminal/demo.test.ts` runs it.
+    // Overview suggests the demo on a single-member cluster. `test/terminal/demo.test.ts` runs that command.
     expect(operator.notRun).toEqual(["keelson demo"]);
   } finally {
     await cluster.kill();

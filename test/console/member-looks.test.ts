@@ -29,7 +29,7 @@ async function boxesOf(page: Page, selector: string) {
   return Promise.all((await page.locator(selector).all()).map(async (one) => (await one.boundingBox())!));
 }
 
-/** The vertical space between the first matches. */
+/** Returns the vertical distance between the first elements that match `upper` and `lower`. */
 async function gap(page: Page, upper: string, lower: string): Promise<number> {
   const [below] = await boxesOf(page, lower);
   const [above] = await boxesOf(page, upper);

@@ -17,10 +17,13 @@ export async function showing(visitor: Visitor, path: string, text: string | Reg
   return page!;
 }
 
-/** Matches a preview that the leader would accept. It refuses changes until members have been connected for 5 s. */
+/**
+ * Matches a preview that the leader would accept. The leader rejects changes until members have been connected for 5
+ * s.
+ */
 export const acceptable = /^(?!.*would reject).*Required for quorum/;
 
-/** The commands of a page that start a member. */
+/** Returns the commands on a page that start a member. */
 export const startCommands = ({ commands }: Visited): string[] =>
   commands.filter((command) => command.startsWith("keelson --"));
 

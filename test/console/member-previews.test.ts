@@ -1,4 +1,4 @@
-/** The pages about members submit what they show, and say how a change has ended. */
+/** The member pages submit exactly the values that they show, and report the outcome of each change. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type Cluster, type ClusterMember, listed, startCluster } from "../tools/cluster";
 import { type ManagedCluster, startManagedCluster } from "../tools/managed-cluster";

@@ -1,4 +1,4 @@
-/** While a cluster grows, loses a member or loses its quorum, the console offers the one next step. */
+/** When a cluster grows, loses a member or loses quorum, the console suggests a single next step. */
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type Cluster, type ClusterMember, startCluster } from "../tools/cluster";
 import { startManagedCluster } from "../tools/managed-cluster";

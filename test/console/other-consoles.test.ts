@@ -34,7 +34,7 @@ afterAll(async () => {
   await browser.close();
 });
 
-/** Uses another host name than the links do, so that the browser treats them as links to another site. */
+/** Opens the page on localhost instead of 127.0.0.1, so that the browser treats the links to members as cross-site. */
 async function openOn(member: ClusterMember, path: string): Promise<Page> {
   const origin = urlOf(member).replace("127.0.0.1", "localhost");
   const page = await browser.page([origin, ...cluster.members.map(urlOf)]);

@@ -1,4 +1,7 @@
-/** What the pages of a restore say about their sources and limits, and where they lead when a preview is lost. */
+/**
+ * Tests what the restore pages report about their sources and limits, and where they send the user if a preview is
+ * lost.
+ */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { generateIdentity } from "../../src/base/crypto/age/keys";
 import { setSchedule, untilBackedUp } from "../tools/backups";
@@ -28,7 +31,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.kill());
 
-/** Waits until a preview is open, and continues to it. */
+/** Waits until the preview is ready, and follows the link to it. */
 async function opened(progress: Visited): Promise<Visited> {
   const { html } = await visitor.ended(progress);
   return visitor.get(/data-next-page[^>]*><a [^>]*?href="([^"]*)"/.exec(html)![1]!.replaceAll("&amp;", "&"));
@@ -77,7 +80,7 @@ test("a search names the periods that it could not see, in the console, the comm
 test("a small deletion does not hide a larger one before it", async () => {
   await api.put(Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`jobs/${at}`, "1"])));
   await api.ok("DELETE", "/keys?prefix=jobs/");
-  // Longer than the pause that separates two deletions. Their times are accurate to one second.
+  // Wait long enough for the two deletions to count as separate. Deletion times are accurate to one second.
   await Bun.sleep(6_100);
   await api.put({ "jobs/tmp": "1" });
   await remove(api, "jobs/tmp");

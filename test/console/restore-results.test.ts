@@ -1,4 +1,4 @@
-/** The result of a restore says what happened, also later and in the audit log. */
+/** The outcome of a restore is reported on its result page, on later visits, and in the audit log. */
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { AuditPageJson } from "../../src/rest/operations/access/audit";
 import { RestoreClient } from "../tools/restores";
@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.kill());
 
-/** Opens a new snapshot, and returns the path of its preview in the API. */
+/** Takes a snapshot, opens a preview of it, and returns the preview's API path. */
 const openSnapshot = async () => api.open({ snapshot: (await api.run("/snapshots"))["name"] });
 const pageOf = (preview: string, page: string) =>
   visitor.get(`/ui/restore/${preview.split("/").at(-1)}/${page}`);

@@ -27,7 +27,7 @@ export class Shell implements AsyncDisposable {
     return { code, out };
   }
 
-  /** Starts a member, without waiting for it. */
+  /** Starts a member without waiting for it to become ready. */
   start(command: string): Server {
     const port = Number(/--listen-client-urls \S+:(\d+)/.exec(command)![1]);
     const log = join(this.#folder, `${this.#servers.length}.log`);

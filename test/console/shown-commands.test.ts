@@ -213,7 +213,7 @@ test("the crawl reaches every page", async () => {
   const operator = new Visitor(managed.url);
   const preview = async (path: string) => kept(await operator.get(`/ui/members/${path}`));
   for (const path of ["scale?size=3", "progress?add=m0"]) await preview(path);
-  // The previews after these are offered only once these changes are made.
+  // The "cancel" and "resume" previews are available only after "add" and "pause" have been submitted.
   for (const path of ["add?name=m1", "pause"])
     await operator.submit((await preview(path)).form(`/ui/members/${path.split("?")[0]}`));
   for (const path of ["cancel?name=m1", "resume"]) await preview(path);

@@ -242,7 +242,7 @@ test("a failed search returns the form with its input, and names fields instead 
   ];
   for (const [fields, reason] of cases) {
     const page = await search(fields);
-    // What a service refuses has the status of its problem.
+    // If a service rejects the input, the page has the HTTP status of that error instead of 422.
     const status = "at" in fields || "identity" in fields ? 400 : 422;
     expect([page.status, page.html]).toEqual([status, expect.stringMatching(reason)]);
     expect(fieldsOf(page)).toMatchObject({ ...fields, identity: "" });

@@ -9,7 +9,7 @@ interface SentFile {
 interface Sent {
   readonly method: string;
   readonly body?: FormData | URLSearchParams;
-  /** The page that sends it. */
+  /** The page from which the request is sent. */
   readonly from?: string | undefined;
 }
 
@@ -19,7 +19,7 @@ interface FoundForm {
   readonly method: string;
   readonly multipart: boolean;
   readonly fields: readonly (readonly [name: string, value: string])[];
-  /** The path and query of its page. */
+  /** The path and query of the page that contains the form. */
   readonly page?: string;
 }
 

@@ -25,7 +25,7 @@ async function storedAt({ clientUrl }: ClusterMember) {
   return { to: schedule?.to.join(), recipient: recipients.join() };
 }
 
-/** A destination and a recipient, which either flags or a command can set. */
+/** Creates a backup destination and a recipient, which can be set either by flags or by a command. */
 function newSettings() {
   const [to, { recipient }] = [join(scratchDir("backup-flags"), "backups"), generateIdentity()];
   const scheduleFlags = ["--backup-schedule=daily", `--backup-to=${to}`];

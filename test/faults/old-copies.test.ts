@@ -174,7 +174,10 @@ async function adviceAt(member: ClusterMember): Promise<string> {
   return [sentence, ...reasons].join(" ");
 }
 
-/** A member that misses one status poll counts as unreachable, which changes the advice until the next poll. */
+/**
+ * Retries until the output matches, because a member that misses one status poll counts as unreachable, which changes
+ * the advice until the next poll.
+ */
 async function untilShown(pattern: RegExp, show: () => Promise<string>): Promise<RegExpExecArray> {
   let shown = "";
   const matches = async () => pattern.test((shown = await show()));
@@ -213,7 +216,7 @@ async function restoreBesideMissing(site: Site, restored: readonly ClusterMember
 /** Forces the recovery that the status advises, and brings the cluster back to its full size. */
 async function forceAsAdvised(site: Site, mode: Mode): Promise<void> {
   const [lost, ...running] = site.members;
-  // Two of the four running members are current. The advice names the most up-to-date one only if both respond.
+  // Two of the four running members have current data. The advice names the most up-to-date one only if both respond.
   const advice = new RegExp(
     `That leaves ${running.length / 2} of .*(?:restart (m\\d) with --force-new-cluster\\.|--force-new-cluster-on=(m\\d))`,
   );

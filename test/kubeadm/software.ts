@@ -26,8 +26,8 @@ export const dropInImageName = `${dropInImage.imageRepository}/etcd:${dropInImag
 export const upgradedImageTag = "3.7.4-1";
 
 /**
- * An older node has the previous minor version of Kubernetes, the etcd that came with it, and the last release as its drop-in image.
- * It also has the images of an upgrade, in which the current Keelson has `upgradedImageTag`.
+ * An older node has the previous minor version of Kubernetes, the etcd that came with it, and the last release as its
+ * drop-in image. It also has the images of an upgrade, in which the current Keelson has `upgradedImageTag`.
  */
 export type Age = "current" | "older";
 

@@ -1,4 +1,4 @@
-/** `migrate.sh` continues what the last release's script began, on an older Kubernetes and etcd. */
+/** `migrate.sh` continues a migration that the last release's script started, on an older Kubernetes and etcd. */
 import { expect } from "bun:test";
 import { isolatedTest } from "../deploy/containers/isolation";
 import { repositoryDir, runToEnd } from "../tools/install";

@@ -69,7 +69,7 @@ describe("a single local member", () => {
     // The worst come first, and the passes share one line.
     expect(out.match(/^\S+/gm)!.join(" ")).toMatch(/^(?:fail )+(?:warn )+info (?:\? )+ok \d+$/);
     expect(out).toMatch(/^info +quorum[^]*^ok +\d\d checks passed/m);
-    // The console rates a check as Overview does, also where doctor's exit code is stricter.
+    // The console gives a check the same severity as Overview does, even where doctor's exit code is stricter.
     for (const { text } of [page, await new Visitor(member.url).get("/ui/")])
       expect(text).toContain("Disk Warning");
     expect(page.html).toMatch(/Warning[^]*<details[^>]*>[^]*?\d\d checks passed/);

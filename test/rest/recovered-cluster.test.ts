@@ -80,7 +80,7 @@ test.each(["off", "destination", "recipient"])(
       `--restore-identity-file=${keyFile}`,
     ]);
     try {
-      // This waits for the flags, and fails without a schedule.
+      // `backup now` waits until the backup flags are applied, and fails if there is no schedule.
       const { code } = await runCommand(member.url, ["backup", "now"]);
       expect((await backupStatus(member.url)).schedule?.to).toEqual(
         { off: undefined, destination: [other], recipient: [to] }[change],

@@ -1,11 +1,11 @@
-/** The time that a console page takes must not change what it says about the members. */
+/** A slow console page must report the same member status as a fast one. */
 import { expect, spyOn, test } from "bun:test";
 import { seriesMethods, statusMethod } from "../../src/service/status/cluster-status";
 import { freshMs } from "../../src/service/status/member-state";
 import { until } from "../tools/until";
 import { RestHarness } from "./harness";
 
-/** Holds back the other member's time series until every status from before the request is too old to count. */
+/** Delays the other member's time series until every member status from before the request is stale. */
 function delaySeries({ server: { member } }: RestHarness): void {
   const call = member.calls.call.bind(member.calls) as (...args: unknown[]) => Promise<unknown>;
   let statusAtMs = -Infinity;

@@ -1,4 +1,4 @@
-/** What every form has: refusals, an ended session, and a restart. */
+/** Screenshots of the states that all forms share: a rejected submission, an ended session, and a restart. */
 import { clickRefused, clickThrough } from "../console/navigation";
 import { send, signedIn, signIn } from "../console/signing-in";
 import { GrpcClient } from "../tools/grpc-client";

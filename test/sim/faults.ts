@@ -265,7 +265,10 @@ export class Faults {
     this.#stop(host, () => void (host.newestLevel = next));
   }
 
-  /** The members stop at different times, so some are behind, and some still run when the first have started again. */
+  /**
+   * Upgrades all members. They stop at different times, so some fall behind, and some still run the old release when
+   * the first ones have restarted.
+   */
   #upgradeAll(): void {
     const old = this.#context.hosts().filter((host) => host.newestLevel < newestLevel);
     if (old.length > 0) this.#count("upgrade: all members");

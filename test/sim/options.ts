@@ -37,7 +37,7 @@ export const faultFamilies = [
   "wallClock",
   /** Processes are stopped normally and started again. */
   "stop",
-  /** Members begin with an earlier release ({@link olderLevelOf}), and are upgraded to this one. */
+  /** Members start on an earlier release ({@link olderLevelOf}), and are upgraded to this one. */
   "upgrade",
   /** A leader is replaced, and it is cut off with some followers or learners before they hear of that. */
   "staleLeader",
@@ -316,8 +316,8 @@ export function savesIndex(seed: number): boolean {
 }
 
 /**
- * The feature level of the earlier release from which this seed upgrades. From the previous release, that is a rolling
- * upgrade. From 0.1.0 or 0.2.0, all members are stopped.
+ * The feature level of the earlier release from which this seed upgrades. An upgrade from the previous release is a
+ * rolling upgrade. An upgrade from 0.1.0 or 0.2.0 stops all members.
  */
 export function olderLevelOf({ seed }: Pick<SimulationOptions, "seed">): number {
   return [floorLevel, floorLevel, floorLevel, firstLevel, floorLevel, floorLevel, floorLevel, recordsLevel][

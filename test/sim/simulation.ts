@@ -477,7 +477,8 @@ export class Simulation {
   }
 
   /**
-   * Upgrades the members of the earlier release that the others refuse: it is below the floor, or the level was raised.
+   * Upgrades the members on the earlier release that the others reject, either because that release is below
+   * `floorLevel` or because the feature level was raised.
    */
   #upgradeRefused(): void {
     const levels = this.#serving().map(({ member }) => member!.state.featureLevel);
@@ -554,7 +555,10 @@ export class Simulation {
     };
   }
 
-  /** A leader may only raise the level above the floor when every member that has started has run the newer release, without a lower hold. */
+  /**
+   * A leader may raise the feature level above `floorLevel` only after every started member has run the newer release
+   * without holding a lower level.
+   */
   #levelMayRise({ state }: Member, level: number): void {
     if (level === floorLevel) return;
     const started = state.cluster.members().filter(({ clientURLs }) => clientURLs.length > 0);

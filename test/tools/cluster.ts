@@ -271,7 +271,10 @@ async function knowsAllClientUrls(asked: ClusterMember): Promise<boolean> {
   return members.every(({ clientURLs = [] }) => clientURLs.length > 0);
 }
 
-/** A quorum of this build would raise the feature level without a late founder of another release, so those start first. */
+/**
+ * Members that run another release start first. Otherwise a quorum of this build would raise the feature level before
+ * they join.
+ */
 function startOrderOf<One extends { readonly start: StartOptions | undefined }>(starts: One[]): One[][] {
   const released = starts.filter(({ start }) => start?.executable !== undefined);
   if (released.length === 0 || released.length >= majorityOf(starts.length)) return [starts];

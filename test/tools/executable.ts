@@ -25,7 +25,7 @@ export function compileProgram(entry: string, compiler: Compiler): string {
   return executable;
 }
 
-/** Returns the build that an executable reports. */
+/** Returns the compiler (AOT or JIT) that an executable reports in `--version`. */
 export function compilerOf(executable: string): Compiler | undefined {
   const name = /^Compiler: (AOT|JIT)$/m.exec(runToEnd([executable, "--version"]))?.[1];
   return name?.toLowerCase() as Compiler | undefined;

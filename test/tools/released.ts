@@ -1,6 +1,6 @@
 /**
- * Provides the last release, the only one that runs beside this build. It is built once from the git history, and kept.
- * The data of earlier releases is in `test/fixtures`.
+ * Provides the last release, the only one that can run in a cluster with this build. It is built once from the git
+ * history, and cached. The data of earlier releases is in `test/fixtures`.
  */
 import { readFileSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +21,7 @@ function packagesIn(folder: string): Lockfile["packages"] {
   return (JSON.parse(readFileSync(join(folder, "package-lock.json"), "utf8")) as Lockfile).packages;
 }
 
-/** Whether Bun and the other packages of the executable are installed here in the versions that `sources` pins. */
+/** Whether the installed versions of Bun and of the executable's other packages are those that `sources` pins. */
 function hasPackagesOf(sources: string): boolean {
   const installed = packagesIn(repositoryDir);
   return Object.entries(packagesIn(sources))

@@ -60,7 +60,10 @@ function toolsOfFolder(file: string): readonly Tool[] {
   return file.startsWith("test/kubeadm/") ? kubeadmTools : systemTools;
 }
 
-/** CI does not install the tools of the applications and of kubeadm, the older releases of etcd, Firefox or the trace collector. */
+/**
+ * CI does not install Firefox, the trace collector, older etcd releases, or the tools for the application and kubeadm
+ * tests.
+ */
 function toolsOf(files: readonly string[], isFull: boolean): Tool[] {
   return [
     ...new Set(files.flatMap(toolsOfFolder)),

@@ -238,7 +238,10 @@ export class Scene {
     );
   }
 
-  /** Restarts a majority. If `isWiped`, the probed member has lost its data and is repaired. */
+  /**
+   * Restarts a majority with the edited setup file. With `isWiped`, the probed member first loses its data and is
+   * repaired.
+   */
   async restartWithEdit(cluster = this.cluster, { isWiped = false } = {}): Promise<void> {
     if (isWiped) await cluster.wipe(cluster.members[0]!);
     this.#writeSetup();

@@ -1,4 +1,4 @@
-/** The three rules of `--apply-file` on real members. `src/service/setup/README.md` states them. */
+/** Tests the three rules of `--apply-file` (see `src/service/setup/README.md`) on real members. */
 import { expect, test } from "bun:test";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -120,7 +120,7 @@ test("a rollback makes a removed user's certificate work again, unless the name 
         await ask(member, "/api/v1/keys?prefix=a/", {}, { insecureSkipVerify: true, certFile, keyFile })
       ).ok;
     } catch (error) {
-      // A member closes the connection of a revoked certificate.
+      // A member closes the connection if the client certificate is revoked.
       if (["ECONNRESET", "EPIPE"].includes((error as NodeJS.ErrnoException).code!)) return false;
       throw error;
     }

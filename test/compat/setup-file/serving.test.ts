@@ -1,4 +1,4 @@
-/** When a member whose setup file enables authentication serves clients. */
+/** Tests when a member starts serving clients if its setup file enables authentication. */
 import { expect, test } from "bun:test";
 import { Cluster, type ClusterMember, type StartOptions } from "../../tools/cluster";
 import { isFullLevel } from "../../tools/level";
@@ -11,11 +11,13 @@ const withUser = (name: string): Setup => ({
   roles: [reader("web", "a/")],
   users: [{ name, roles: ["web"] }],
 });
-/** Managed founders first wait several seconds for an existing cluster. */
+/**
+ * Managed mode runs only in the full suite, because its initial members wait several seconds for an existing cluster.
+ */
 const modes = isFullLevel ? ["static", "managed"] : ["static"];
 const refusal = "not applying the setup file yet; not serving clients until authentication is enabled";
 
-/** Resolves with the HTTP status of a read without a login. */
+/** Resolves with the HTTP status of an unauthenticated read. */
 async function anonymousRead({ clientUrl }: ClusterMember, signal?: AbortSignal): Promise<number> {
   return (await fetch(`${clientUrl}/api/v1/keys?prefix=a/`, { signal: signal ?? null })).status;
 }

@@ -1,4 +1,4 @@
-/** Real members that each run with their own copy of a setup file, and probes of the access that they grant. */
+/** Helpers that run real members, each with its own copy of a setup file, and check which access they grant. */
 import { expect } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { untilAnswered } from "../../tools/until";
 export interface User {
   readonly name: string;
   readonly roles?: readonly string[];
-  /** The name by default. */
+  /** Defaults to the user's name. */
   readonly password?: string;
 }
 
@@ -31,7 +31,7 @@ export function reader(name: string, ...readable: string[]): object {
   return { name, permissions: readable.map((prefix) => ({ prefix, access: "read" })) };
 }
 
-/** Writes a file that also lists root and enables authentication. Returns its path. */
+/** Writes a setup file with `setup`, the root user, and authentication enabled. Returns its path. */
 export function fileOf(setup: Setup): string {
   const folder = scratchDir("setup-file");
   const users = [{ name: "root" }, ...setup.users].map(({ password, ...user }: User) => {
@@ -48,19 +48,19 @@ export function withFile(setup: Setup, options: StartOptions = {}): StartOptions
   return { ...options, flags: [`--apply-file=${fileOf(setup)}`, ...(options.flags ?? [])] };
 }
 
-/** `login` is "name:password", or a name that is its own password. */
+/** `login` is "name:password", or just "name" if the password equals the name. */
 export function clientOf({ clientUrl }: ClusterMember, login = "root"): RestoreClient {
   const pair = login.includes(":") ? login : `${login}:${login}`;
   return new RestoreClient(clientUrl, { authorization: `Basic ${btoa(pair)}` });
 }
 
-/** Sends a request as root. It must succeed. */
+/** Sends a request as root and expects it to succeed. */
 export async function change(member: ClusterMember, method: string, path: string, body?: object) {
   const response = await clientOf(member).send(method, path, body);
   expect(response.ok, await response.text()).toBe(true);
 }
 
-/** Retries during an election. */
+/** Returns the HTTP status of a GET request. Retries on 503 and 504, which occur during an election. */
 async function statusOf(client: RestoreClient, path: string): Promise<number> {
   let status = 0;
   await untilAnswered(`an answer to ${path}`, async () => {
@@ -92,7 +92,7 @@ export async function expectAccess(member: ClusterMember, expected: Access): Pro
   expect(found, `the access on ${member.name}`).toEqual(expected);
 }
 
-/** Waits until the member's own condition, written as "state: text", matches. */
+/** Waits until the member's own condition `name`, formatted as "state: text", matches `wanted`. */
 export async function untilOwnCondition(member: ClusterMember, name: string, wanted: string | RegExp) {
   let seen = "";
   await untilAnswered(name, async () => {
@@ -107,7 +107,7 @@ export async function untilOwnCondition(member: ClusterMember, name: string, wan
   });
 }
 
-/** Waits until the member has applied its file, or has decided not to. Release 0.8.0 matches this too. */
+/** Waits until the member has applied its setup file, or has decided not to. Also works for members running 0.8.0. */
 export function untilDecided(member: ClusterMember): Promise<void> {
   return untilOwnCondition(member, "setup-file", /^(verified|failed):|during an upgrade/);
 }
@@ -118,13 +118,16 @@ export async function restart(member: ClusterMember, setup: Setup, options?: Sta
   await untilDecided(member);
 }
 
-/** Restarts the member that completes a majority. A slow voter can delay the file beyond the member's first decision. */
+/**
+ * Restarts the last member needed for a majority, and waits until the setup file is in effect. If a voter is slow,
+ * that can be later than the member's first decision.
+ */
 export async function completeMajority(member: ClusterMember, setup: Setup): Promise<void> {
   await restart(member, setup);
   await untilOwnCondition(member, "setup-file", /^verified|The cluster differs/);
 }
 
-/** Creates the founders without starting them. */
+/** Creates the initial members without starting them. */
 export async function foundersOf(cluster: Cluster) {
   for (let count = 0; count < cluster.options.size; count++) await cluster.newMember();
   cluster.founders = [...cluster.members];

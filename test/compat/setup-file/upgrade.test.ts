@@ -1,4 +1,4 @@
-/** A cluster of the last release, whose access differs from its setup file, upgrades one member at a time. */
+/** Rolling upgrade from the last release, of a cluster whose users and roles differ from its setup file. */
 import { expect, test } from "bun:test";
 import { newestLevel } from "../../../src/base/feature-level";
 import type { OverviewJson } from "../../../src/rest/operations/overview";
@@ -26,7 +26,7 @@ const file: Setup = {
   roles: [reader("web", "a/", "b/")],
   users: [...staying, ...usersOf("root", "leaving")],
 };
-/** The edit's new permission is not granted, because the role was changed by other means. */
+/** The edited file. Its new permission is not granted, because the role was changed outside the file. */
 const edited: Setup = {
   roles: [reader("web", "a/", "b/", "c/")],
   users: [...staying, ...usersOf("web", "new")],
@@ -48,7 +48,10 @@ const leftBehind = 'failed: Access that was removed from the setup file is still
 const released = (): StartOptions => ({ executable: ensureReleased() });
 const holding: StartOptions = { flags: [`--hold-feature-level=${releasedLevel}`] };
 
-/** The file has dropped the user "left", and a permission, a user and a password have been revoked by other means. */
+/**
+ * Starts a cluster on the last release. Then removes the user "left" from the setup file, and revokes a permission, a
+ * user and a password through the API.
+ */
 async function releasedCluster() {
   const first = { ...file, users: [...file.users, ...usersOf("root", "left")] };
   const cluster = await found(3, first, released());
@@ -131,7 +134,7 @@ if (isFullLevel)
     await rollWithoutChange(members, file, released());
     await untilOwnCondition(m1, "setup-access", leftBehind);
 
-    // The edited file becomes the previous one without being applied, so the status must name all of the edit.
+    // The edited file is recorded as the previous file without being applied, so the status must list every edit.
     await finishUpgrade(members, edited);
     await untilOwnCondition(m1, "setup-file", 'user "new"');
     await untilOwnCondition(m1, "setup-access", /still in effect: user "leaving", user "left"/);

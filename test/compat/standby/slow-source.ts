@@ -9,7 +9,10 @@ import { bytes, type Stage } from "../migration/support";
 export const mebibyte = 1024 ** 2;
 export const fourMbitPerSecond = 500_000;
 
-/** Without fsync, because a stall of the shared disk makes etcd time out, which would count as a refused write. */
+/**
+ * Disables fsync, because a stall of the shared disk makes etcd time out, which the tests would count as a refused
+ * write.
+ */
 export const sourceFlags = (quotaBytes: number) => [
   `--quota-backend-bytes=${quotaBytes}`,
   "--unsafe-no-fsync",

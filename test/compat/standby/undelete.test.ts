@@ -229,7 +229,7 @@ test.each(["etcd", "Keelson"])("an undelete stops before it exceeds the quota of
   for (let at = 0; at < 24; at++)
     await client.call("put", { key: bytes(`app/${at}`), value: randomBytes(500_000) });
   await deleteApp(client);
-  // Depending on when etcd has committed, these writes leave megabytes of free pages, which count toward its quota.
+  // Depending on when etcd commits, the writes above leave megabytes of free pages, which count toward its quota.
   await client.call("defragment", {});
   if (standby !== undefined) await untilCaughtUp(standby);
   // etcd's status counts the writes only after its next commit.

@@ -1,4 +1,4 @@
-/** The changes of membership, under every disturbance. */
+/** The membership changes, under every disturbance. */
 import { testRows } from "./driver";
 import { memberRows } from "./rows/members";
 import { World } from "./world";

@@ -1,4 +1,4 @@
-/** A new action or live page must be added to the matrix. */
+/** Checks that the test matrix covers every console action and live page. */
 import { expect, test } from "bun:test";
 import { actions, pages } from "../../../src/console/pages";
 import { managedViews, views } from "./live-views";

@@ -1,4 +1,6 @@
-/** Applies each disturbance to each row, and checks the page and the store. */
+/**
+ * Applies each disturbance (such as a double click or a restart) to each action, and checks the page and the store.
+ */
 import { expect, test } from "bun:test";
 import type { Page } from "playwright-core";
 import { until } from "../../tools/until";
@@ -17,9 +19,9 @@ class Case {
   readonly page: Page;
   readonly world: World;
   readonly step: forms.Step;
-  /** The form's page as the member sent it. */
+  /** The original response for the page that contains the form. */
   #document!: { url: string; body: string };
-  /** The warnings that the form's page has had from the start. */
+  /** The warnings that the page already showed before the form was submitted. */
   #warnings: string[] = [];
   #start!: { time: string; revision: number };
 
@@ -97,7 +99,7 @@ class Case {
     return Number((await this.plan.runs?.()) ?? 0);
   }
 
-  /** The results that the audit log has for the action since the form was reached. */
+  /** Returns the results of this action's audit log entries since the form was opened. */
   async audited(): Promise<string[]> {
     const pattern = new RegExp(`^POST ${forms.pathPattern(this.step.action)}$`);
     const entries = await this.world.audit(`since=${this.#start.time}`);
@@ -124,7 +126,7 @@ class Case {
   async expectDoneOnce(): Promise<void> {
     const { page, plan } = this;
     await this.world.endJobs();
-    // The progress page of a preview goes on to the next page by itself.
+    // The progress page of a preview continues to the next page automatically.
     await page.locator(".has-script .job[data-state=running]").waitFor({ state: "detached" });
     await settled(page);
     await this.expectWayOn();
@@ -151,9 +153,9 @@ async function backAndResubmit(one: Case): Promise<void> {
   await one.expectDoneOnce();
   await forms.goBack(page);
   await one.expectWayOn();
-  // A form that Back has fetched anew is another form, and may run again.
+  // If Back has reloaded the page, its form is a new one that may run again, so restore the original page.
   if (!(await one.isSameForm())) await one.showKeptPage();
-  // A file that is chosen again is another upload.
+  // Selecting the file again counts as a new upload.
   if (step.fields?.["file"] !== undefined) await one.startCounting();
   await forms.submit(page, step);
   await page.unrouteAll();
@@ -167,7 +169,7 @@ async function doubleClick(one: Case): Promise<void> {
 
 async function refusal(one: Case): Promise<void> {
   const { page, world, plan } = one;
-  /** As in another tab, which gives the browser a new session. */
+  /** Signs in again as if from another tab, which gives the browser a new session. */
   const signInAgain = async (): Promise<void> => {
     const url = `${world.api.url}/ui/login`;
     const token = /name="form-token" value="([^"]*)"/.exec(await (await page.request.get(url)).text())![1]!;
@@ -175,7 +177,7 @@ async function refusal(one: Case): Promise<void> {
   };
   if (plan.bad === undefined) await (plan.obstruct ?? plan.vanish ?? signInAgain)();
   const step = { ...one.step, fields: { ...plan.fields, ...plan.bad } };
-  // Removing the target, or filling the queue of jobs, may have the action's effect.
+  // Removing the target or filling the job queue may itself have the same effect as the action.
   const runs = (plan.vanish ?? plan.obstruct) === undefined ? 0 : await one.runs();
   await one.startCounting();
   await forms.submit(page, step);
@@ -191,7 +193,7 @@ async function endedSession(one: Case): Promise<void> {
   const { pathname } = new URL(page.url());
   await world.endSession(page);
   await forms.press(page, step);
-  // Neither of these needs a session.
+  // Signing in and signing out do not need a session.
   if (step.action === "/login" || step.action === "/logout") return one.expectDoneOnce();
   expect(asksToSignIn(page), `the sign-in: ${await one.text()}`).toBe(true);
   await world.signIn(page);

@@ -1,9 +1,11 @@
-/** Finds, fills and submits the console's forms by their actions and field names, so that labels may change. */
+/** Finds, fills and submits console forms by action and field name, so that the tests do not depend on labels. */
 import { type Locator, type Page, selectors } from "playwright-core";
 import { untilAnswered } from "../../tools/until";
 import { settled } from "../navigation";
 
-/** By name: the text to type or the option to select, true to tick a box, or the content of a file to upload. */
+/**
+ * Input by field name: the text to type, the option to select, true to tick a box, or the content of a file to upload.
+ */
 export type Fields = Readonly<Record<string, string | true | Buffer>>;
 
 export interface Step {
@@ -14,7 +16,9 @@ export interface Step {
   readonly button?: string | undefined;
 }
 
-/** CSS cannot follow a button's `form` and `formaction` attributes. */
+/**
+ * Registers a selector engine for submit buttons, because CSS cannot follow the `form` and `formaction` attributes.
+ */
 export function registerSubmitButtons(): Promise<void> {
   const queryAll = `(root, pattern) => [...root.querySelectorAll("button:not([hidden])")].filter((button) => {
     if (button.type !== "submit" || button.form === null) return false;
@@ -25,7 +29,7 @@ export function registerSubmitButtons(): Promise<void> {
   return selectors.register("submits", `({ queryAll: ${queryAll} })`, { contentScript: true });
 }
 
-/** Matches the paths of an action, in a regular expression. */
+/** Returns the source of a regular expression that matches the paths of an action. */
 export const pathPattern = (action: string): string => `/ui${action.replace(/:\w+/, "[^/]+")}`;
 
 export function submitButtons(page: Page, action: string): Locator {
@@ -41,7 +45,7 @@ export async function isShown(page: Page, step: Step): Promise<boolean> {
   return (await buttonOf(page, step).count()) > 0;
 }
 
-/** Several forms of a page may have a field of this name. */
+/** Prefers the field in the step's own form, because several forms on a page may have a field with this name. */
 async function fieldOf(page: Page, step: Step, name: string): Promise<Locator> {
   const selector = `[name="${name}"]:not([type=hidden])`;
   const own = page.locator("form", { has: buttonOf(page, step) }).locator(selector);
@@ -83,7 +87,7 @@ function untilResponse(page: Page): Promise<void> {
   return untilAnswered("the form is answered", () => page.evaluate<boolean>(isAnswered));
 }
 
-/** Clicks the step's button, and waits for the next page, or for the response that a script shows in this one. */
+/** Clicks the step's button, and waits for the next page, or for a script to show the response in the current page. */
 export async function press(page: Page, step: Step, click = (button: Locator) => button.click()) {
   await page.evaluate(`window.awaitsAnswer = true;
     document.addEventListener("htmx:finally:request", ({ detail: { ctx } }) => {
@@ -110,7 +114,10 @@ export async function goBack(page: Page): Promise<void> {
   await settled(page);
 }
 
-/** The second click comes after the member has received the first, and before its response has crossed a slow link. */
+/**
+ * Simulates a slow link, so that the second click comes after the member has received the first request and before the
+ * response arrives.
+ */
 export async function doubleClick(button: Locator): Promise<void> {
   const page = button.page();
   await button.hover();
@@ -137,7 +144,10 @@ export async function doubleClick(button: Locator): Promise<void> {
   await link.detach();
 }
 
-/** The hidden fields of the step's form that the user can also edit in a GET form, which would not change them. */
+/**
+ * Returns the hidden fields of the step's form that are also editable in a GET form on the page. Editing them there
+ * would not change what the step submits.
+ */
 export async function contradictableFields(page: Page, step: Step): Promise<string[]> {
   const names = async (fields: Locator): Promise<string[]> =>
     Promise.all(
@@ -148,7 +158,7 @@ export async function contradictableFields(page: Page, step: Step): Promise<stri
   return (await names(form.locator("[type=hidden]"))).filter((name) => editable.includes(name));
 }
 
-/** Why the user cannot continue from this page. Undefined if they can. */
+/** Returns the reason why the user cannot continue from this page, or undefined if they can. */
 export async function deadEnd(page: Page): Promise<string | undefined> {
   if (!page.url().startsWith("http") || (await page.locator("main h1").count()) === 0)
     return `the browser's error page, or a bare response: ${await page.innerText("body")}`;

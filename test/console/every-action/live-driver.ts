@@ -1,4 +1,4 @@
-/** Applies each disturbance to each live page. */
+/** Applies each disturbance (such as an outage) to each live page. */
 import { expect, test } from "bun:test";
 import type { Page } from "playwright-core";
 import { clickThrough, says } from "../navigation";
@@ -7,10 +7,10 @@ import type { View, Views } from "./live-views";
 import { type Scene, withScene } from "./row";
 import { asksToSignIn, type World } from "./world";
 
-/** Longer than the interval of any poll that runs while nothing changes, except for the watch's. */
+/** Longer than the polling interval of every idle page, except the watch page. */
 const quietMs = 2_500;
 
-/** The page is the one of the view, with its state. It may have added more state to its URL. */
+/** Checks that the browser is still at the view's path and query. The page may have added query parameters. */
 async function expectSamePage(page: Page, { at }: View): Promise<void> {
   const [wanted, now] = [new URL(`/ui${at}`, page.url()), new URL(page.url())];
   expect(now.pathname).toBe(wanted.pathname);
@@ -22,7 +22,7 @@ async function untilConnected(page: Page): Promise<void> {
   await page.locator("html:not(.is-stale) #connection[data-state=live]").waitFor({ state: "attached" });
 }
 
-/** The page shows a change without being reloaded by the user. */
+/** Checks that the page shows a change without a manual reload. */
 async function expectCurrent({ page, name }: Scene, view: View): Promise<void> {
   await untilConnected(page);
   if (view.change === undefined) return;

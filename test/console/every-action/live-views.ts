@@ -1,19 +1,22 @@
-/** How to open each live page, with as much state in its URL as it has. */
+/** Defines how to open each live page, with as much state in its URL as the page supports. */
 import type { Scene } from "./row";
 import { scheduleBackups, takeSnapshot } from "./rows/backups";
 import { endlessJob } from "./rows/store";
 
 export interface View {
-  /** Below /ui. */
+  /** The path and query, relative to /ui. */
   readonly at: string;
-  /** Changes the store. The open page must then show `shows`, or else the text that this returns, or the scene's name. */
+  /**
+   * Changes the store. The open page must then contain `shows` if set, otherwise the string that this function
+   * returns, otherwise the scene's name.
+   */
   readonly change?: () => Promise<unknown>;
   readonly shows?: string | RegExp;
-  /** The page is about a job or a preview, which a restart discards. */
+  /** Set if the page shows a job or a preview, which a restart discards. */
   readonly isInMemory?: true;
 }
 
-/** Prepares the store. The key is the page's path. */
+/** Maps the path of each page to a function that prepares the store and returns the view. */
 export type Views = Readonly<Record<string, (scene: Scene) => View | Promise<View>>>;
 
 const put =
@@ -49,7 +52,7 @@ export const views: Views = {
     await scene.world.api.put({ shown: "old" });
     return { at: "/key?k=shown", change: put(scene, "shown") };
   },
-  // The hidden part of the key pages that tells them about changes.
+  // The hidden element that notifies the key pages of changes.
   "/keys/stamp": (scene) => ({
     at: `/keys/stamp?prefix=${scene.name}`,
     change: put(scene, scene.name),

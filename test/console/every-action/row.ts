@@ -1,4 +1,4 @@
-/** What a row of the table tells the driver about one action. */
+/** Types and helpers for the rows of the test matrix. Each row describes one console action to the driver. */
 import type { Page } from "playwright-core";
 import type { Fields, Step } from "./forms";
 import type { World } from "./world";
@@ -7,7 +7,7 @@ import type { World } from "./world";
 export interface Scene {
   readonly world: World;
   readonly page: Page;
-  /** A name for whatever the case creates. */
+  /** A unique name for the objects that the test creates. */
   readonly name: string;
   /** Registers a cleanup that runs after the test. */
   readonly defer: (undo: () => Promise<unknown>) => void;
@@ -27,29 +27,35 @@ export async function withScene(world: World, scripts: boolean, work: (scene: Sc
 }
 
 export interface Plan extends Omit<Step, "action"> {
-  /** The first page, below /ui. */
+  /** The path of the first page to open, relative to /ui. */
   readonly at: string;
-  /** The forms that lead from there to the action's own. */
+  /** The forms to submit to get from the first page to the action's form. */
   readonly via?: readonly Step[];
-  /** How often the store shows the action's effect. An action that changes nothing has none. */
+  /** Returns how many times the action has taken effect in the store. Omitted for an action that changes nothing. */
   readonly runs?: () => Promise<number | boolean>;
-  /** A selector for the result on the page. By default the notice. */
+  /** A selector for the result on the page. Defaults to the notice. */
   readonly shows?: string;
 
-  /** Input that is refused. A row without `bad`, `obstruct` or `vanish` is refused as the form of an earlier session. */
+  /**
+   * Input that the action rejects. Without `bad`, `obstruct` or `vanish`, the driver causes a rejection by submitting
+   * the form from an earlier session.
+   */
   readonly bad?: Fields;
   /** Changes the store so that the shown form is refused. */
   readonly obstruct?: () => Promise<unknown>;
-  /** Removes what the form is about, so the form cannot come back. */
+  /** Deletes the object that the form acts on, so the form cannot be shown again. */
   readonly vanish?: () => Promise<unknown>;
 
-  /** The effect is in the browser's cookies or in the session, and not in the store. */
+  /** Set if the action changes the browser's cookies or the session instead of the store. */
   readonly ofSession?: true;
-  /** The form is about a restore preview, which a restart discards. */
+  /** Set if the form acts on a restore preview, which a restart discards. */
   readonly ofPreview?: true;
 }
 
-/** Prepares the store. The key is the action's path, optionally followed by a space and the name of a variant. */
+/**
+ * Each function prepares the store and returns the plan. The key is the action's path, optionally followed by a space
+ * and the name of a variant.
+ */
 export type Rows = Readonly<Record<string, (scene: Scene) => Plan | Promise<Plan>>>;
 
 export const actionOf = (key: string): string => key.split(" ")[0]!;
@@ -62,7 +68,7 @@ export function commandRow(row: Rows[string], text?: string): Rows[string] {
   };
 }
 
-/** Counts the items that are added to a REST list from now on. */
+/** Returns a function that counts the items added to a REST list after this call. */
 export async function added(world: World, path: string, kind?: string): Promise<() => Promise<number>> {
   const ids = async () =>
     (await world.list(path))
@@ -78,7 +84,10 @@ export async function versionOf(world: World, key: string): Promise<number> {
   return Number(keys[0]?.version ?? 0);
 }
 
-/** Lets the job end. A restart also cancels it. */
+/**
+ * Returns a check that lets all jobs finish and reports whether `job` was canceled. A job lost in a restart counts as
+ * canceled.
+ */
 export const isCanceled = (world: World, job: string) => async () => {
   await world.endJobs();
   return !(await world.has(`/jobs/${job}`)) || world.has(`/jobs/${job}`, '"state":"canceled"');

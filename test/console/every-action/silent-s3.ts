@@ -1,4 +1,4 @@
-/** An S3 endpoint that holds its responses back. A job that reads from it runs for as long as a test needs. */
+/** An S3 endpoint that delays its responses, so that a job that reads from it runs for as long as a test needs. */
 import { s3Error } from "../../tools/s3-mock";
 
 export class SilentS3 {
@@ -9,7 +9,7 @@ export class SilentS3 {
     port: 0,
     idleTimeout: 0,
     fetch: async ({ url }) => {
-      // The first listing of such a folder is the check that precedes a job.
+      // Answer the first listing of a "checked-" folder immediately: that request is the check before the job starts.
       if (!url.includes("checked-") || this.#listed.has(url))
         return this.#gate.promise.then(() => s3Error(403, "AccessDenied"));
       this.#listed.add(url);
@@ -21,7 +21,7 @@ export class SilentS3 {
     return this.#server.url.origin;
   }
 
-  /** Refuses the requests that are waiting. Even a canceled job ends only then. */
+  /** Rejects the pending requests. A job cannot finish before this call, even if it was canceled. */
   release(): void {
     this.#gate.resolve();
     this.#gate = Promise.withResolvers();

@@ -33,7 +33,7 @@ export class World {
   readonly #tabs = new Map<boolean, Page>();
   #s3!: SilentS3;
 
-  /** Runs for the duration of the test file. */
+  /** Registers hooks that start the cluster and the browser before the file's tests, and stop them afterwards. */
   constructor(kind: WorldKind) {
     beforeAll(() => this.#start(kind));
     afterAll(() => Promise.all([this.#browser.close(), this.cluster.kill(), this.#s3.stop()]));
@@ -56,7 +56,7 @@ export class World {
       `--s3-endpoint=${this.#s3.endpoint}`,
       "--s3-region=us-east-1",
       "--bcrypt-cost=4",
-      // Otherwise each change of membership would have to wait five seconds after a restart.
+      // Without this flag, each membership change would have to wait five seconds after a restart.
       ...(kind === "three" ? ["--strict-reconfig-check=false"] : []),
       ...(kind === "single" ? [] : [steadyLeaderFlag]),
     ];
@@ -72,7 +72,7 @@ export class World {
     await this.do("POST", "/auth/enable");
   }
 
-  /** Starts the founders that do not run, and waits until the cluster serves. */
+  /** Starts any initial members that are stopped, and waits until the cluster is ready for requests. */
   async startMembers(): Promise<void> {
     const { cluster } = this;
     for (const member of cluster.founders.filter(({ running }) => !running))
@@ -81,7 +81,7 @@ export class World {
     await untilAnswered("the member serves", async () => (await this.api.send("GET", "/users")).ok);
   }
 
-  /** Lets the jobs end that wait for S3, and waits for all jobs. */
+  /** Unblocks the jobs that are waiting for S3, and waits until all jobs have finished. */
   endJobs(): Promise<void> {
     return until("all jobs end", async () => {
       this.#s3.release();
@@ -89,12 +89,12 @@ export class World {
     });
   }
 
-  /** A name that no other case uses. */
+  /** Returns a name that no other test uses. */
   newName(): string {
     return `case${++this.#cases}x`;
   }
 
-  /** Sends a REST request whose response may be empty. */
+  /** Sends a REST request and throws if it fails. The response body may be empty. */
   async do(method: string, path: string, body?: object | string): Promise<void> {
     const answer = await this.api.send(method, path, body);
     if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${await answer.text()}`);
@@ -119,7 +119,7 @@ export class World {
     return (await this.api.ok<{ entries: AuditEntry[] }>("GET", `/audit?limit=100&${query}`)).entries;
   }
 
-  /** The cases share a tab, because a new one costs more than most cases. */
+  /** The tests share a tab, because opening a new one takes longer than most tests. */
   async tab(scripts: boolean): Promise<Page> {
     if (!this.#tabs.has(scripts))
       this.#tabs.set(scripts, await (await this.#browser.context({ scripts })).newPage());
@@ -128,7 +128,7 @@ export class World {
     return page;
   }
 
-  /** Leaves the tab on a page that sends no requests. */
+  /** Navigates the tab to a page that sends no requests. */
   async park(page: Page): Promise<void> {
     page.removeAllListeners("request").removeAllListeners("requestfinished");
     await page.unrouteAll();
@@ -149,7 +149,10 @@ export class World {
     await clickThrough(submitButtons(page, "/login"));
   }
 
-  /** Setting a password ends the user's sessions, even if it is the same one. Without users, the cookie expires. */
+  /**
+   * Ends the session by setting the user's password, which works even if the password is unchanged. If authentication
+   * is disabled, clears the cookies instead.
+   */
   async endSession(page: Page): Promise<void> {
     if (!(await this.has("/auth", '"enabled":true'))) return page.context().clearCookies();
     await this.do("PUT", `/users/${operator.user}/password`, { password: operator.token });

@@ -6,7 +6,7 @@ import type { Kubernetes } from "../kubernetes/kubelet";
 import { chartDir } from "./helm";
 import { createNamespace, eventually, Release } from "./release";
 
-/** Five rolling restarts are faster and steadier with these. */
+/** These values make the five rolling restarts faster and more reliable. */
 const common = { tls: { enabled: false }, extraArgs: ["--bcrypt-cost=4", "--election-timeout=3000"] };
 
 const withUsers = (...names: string[]) => ({
@@ -22,7 +22,7 @@ const expectWrite = (client: GrpcClient, outcome: string): Promise<void> =>
     expect(await put.then(() => "accepted", String)).toContain(outcome);
   }).finally(() => client.close());
 
-/** Waits until every pod reports that the cluster equals its file. */
+/** Waits until every pod reports that the cluster matches the pod's setup file. */
 function untilApplied(release: Release): Promise<void> {
   return eventually(async () => {
     const command = ["keelson", "status", "-w", "json", "--token-file=/etc/keelson/secrets/admin-token"];
@@ -59,7 +59,7 @@ export async function runAccessChanges(kubernetes: Kubernetes): Promise<void> {
     await roll(["rollback", "db"]);
     await expectWrite(asBatch(), "accepted");
 
-    // These values leave nothing to list in the file.
+    // With these values, the setup file has nothing to list.
     expect(await upgrade({ auth: { enabled: false } })).toContain("does not disable authentication");
     await expectWrite(asBatch(), "authentication failed");
     await expectWrite(release.client("stranger"), "user name is empty");

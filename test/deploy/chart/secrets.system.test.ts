@@ -194,7 +194,7 @@ test("a rollback keeps the passwords after an upgrade that has dropped all users
   const output = await run("upgrade", "db", chartDir, "--set=auth.enabled=false");
   expect(output).toContain("no longer list these users: web.");
   expect(output).toContain("does not disable authentication");
-  // Helm 3 needs them in the release for the rollback.
+  // Helm 3 can roll back only if these Secrets are still part of the release.
   const secrets = objectsIn(await helmIn("dropped", ["get", "manifest", "db"])).filter(
     ({ kind }) => kind === "Secret",
   );

@@ -119,7 +119,10 @@ const allChanges = [...changes(schema, [], fixed, merged(defaults, fixed))].filt
   ([name]) => name !== "createSecrets",
 );
 
-/** The last release accepted these changes, although the protection that they ask for had no effect. */
+/**
+ * The chart may reject these values although the last release accepted them, because the protection that they request
+ * had no effect there.
+ */
 const protective = new Set([
   "auth.enabled",
   "backup.schedule",

@@ -25,7 +25,10 @@ const tls = (folder: string) =>
 const setupWith = (roles: string) =>
   `echo 'users: [{name: web, passwordFile: web.password, roles: [${roles}]}]'`;
 const outdated = "(keelson status || true) | grep 'outdated copy'";
-/** Leaves a service as 0.5.0 installed it. The next run of the last release's installer lists its copies without originals. */
+/**
+ * Deletes the installer's records, so that the service looks as if 0.5.0 had installed it. The next run of the last
+ * release's installer then records the copied files without their originals.
+ */
 const deleteRecords = "rm /etc/keelson/copies.json; sed -i '/^# Checksums/d' /etc/keelson/keelson.env";
 
 function variationInCi(name: string, body: (machine: SystemdMachine) => Promise<void>): void {

@@ -46,7 +46,10 @@ function submit(clients: number, path: string, fields: () => Fields): Load {
   return { send: `POST /ui${path}`, clients, body };
 }
 
-/** With a Referer, as browsers send it, the member keeps the preview or the refused form for the next request. */
+/**
+ * Adds a Referer header, as browsers do, so that the member keeps the preview or the rejected form for the next
+ * request.
+ */
 function fromPage(path: string, load: Load): Load {
   const body = async (scene: Scene): Promise<Payload> => {
     const { bytes, headers } = (await load.body!(scene)) as Payload;

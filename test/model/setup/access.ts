@@ -1,7 +1,7 @@
-/** Who can do what with which credential, in a cluster or according to a file. */
+/** Computes the access that each credential grants, in a cluster or according to a setup file. */
 import { idOf, kindOf, type Objects } from "./model";
 
-/** One way in which a client has one kind of access. */
+/** One way for a client to obtain a particular access. */
 export interface Route {
   /** Such as "alice with p1 may read a/". */
   readonly access: string;
@@ -12,7 +12,10 @@ export interface Route {
 /** The groups that a client's token can have. */
 const memberships = ["A", "B", "C", "AB", "AC", "BC", "ABC"];
 
-/** Each object and each of its items, and the user that each issuer's first matching rule gives each client. */
+/**
+ * Returns one statement for each object, each item of an object, and each mapping of a client to a user by an issuer's
+ * first matching rule.
+ */
 export function factsOf(objects: Objects): Set<string> {
   const items = Object.entries(objects).flatMap(([name, value]) => [
     name,
@@ -39,7 +42,9 @@ function signIns(objects: Objects): Credential[] {
   );
 }
 
-/** Credentials count also while authentication is off, so that an open cluster hides no fault. */
+/**
+ * Includes credentials even while authentication is disabled, so that a cluster without authentication hides no bug.
+ */
 export function routesOf(objects: Objects, certified: Iterable<string>): Route[] {
   const passwords = Object.entries(objects).flatMap(([name, [text]]) =>
     kindOf(name) === "password" && text !== undefined

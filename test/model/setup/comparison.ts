@@ -1,4 +1,4 @@
-/** Takes the same random steps in the model and in a cluster that runs the product, and compares them after each. */
+/** Runs the same random steps on the model and on a Keelson cluster, and compares the two after each step. */
 import { expect } from "bun:test";
 import { isSame, Model, type Objects, type Step } from "./model";
 import { Judge } from "./properties";
@@ -18,7 +18,7 @@ export interface Subject {
   /** `now` is the state before the step. A start resolves once the member serves clients. */
   take(step: Step, now: Objects): Promise<void>;
   view(): Promise<View>;
-  /** Lets members work until `holds`. Gives up silently after a generous time. */
+  /** Runs the members until `holds` returns true. Returns without an error after a generous timeout. */
   waitUntil(holds: () => Promise<boolean>): Promise<void>;
 }
 
@@ -52,7 +52,8 @@ export async function compare(subject: Subject, history: History): Promise<void>
       throw new Error(story, { cause });
     });
     if (model.hasRecordedSalt) {
-      // Members record a hash in the background, and show no sign of it. A start does so before it reports a status.
+      // Members record a password hash in the background, which the test cannot observe. Restart a member, because a
+      // starting member records the hash before it reports a status.
       const member = model.members.findIndex(
         ({ file, isRunning }) => isRunning && isSame(file, model.agreed),
       );

@@ -10,7 +10,7 @@ const observe = ({ objects, certified, differing }: Model): Observed => ({
   differing,
 });
 
-/** Stops at the first step that violates `sought`, or any property. */
+/** Stops at the first step that violates the property `sought`, or any property if `sought` is omitted. */
 function search(
   seed: number,
   flaw?: Flaw,
@@ -50,7 +50,7 @@ const violated: Record<Flaw, Property> = {
   "a standby sets users": "on a standby, a file changes no users or roles",
 };
 
-/** Few histories show these flaws, so the search starts at one that did. */
+/** Few seeds expose these flaws, so the search starts at a seed that is known to do so. */
 const firstSeeds: Partial<Record<Flaw, number>> = {
   "a removed issuer rule is deleted": 103,
   "a removal revokes certificates": 55,

@@ -1,4 +1,4 @@
-/** A model of the three rules of `--apply-file` (`src/service/setup/README.md`). It shares no code with the product. */
+/** A model of the three rules of `--apply-file` (`src/service/setup/README.md`). It shares no code with Keelson. */
 
 /**
  * A file, or the state of a cluster. For example:
@@ -7,7 +7,8 @@
  *     "user alice": ["web"]                  "quota a/": ["100"]                    schedule: ["1h"]
  *     "password alice": ["p1"]               "protected a/": []                     recipients: ["k1"]
  *
- * Only an issuer's items (GROUP:USER) have an order; the others are sorted. A cluster's password is followed by its salt.
+ * Only an issuer's items (GROUP:USER) have an order; the others are sorted. In a cluster's state, a password is
+ * followed by its salt.
  */
 export type Objects = Readonly<Record<string, Value>>;
 export type Value = readonly string[];
@@ -20,12 +21,12 @@ export type Step =
   | { readonly kind: "change"; readonly name: string; readonly value: Value | undefined }
   | { readonly kind: "apply"; readonly file: Objects; readonly prune: boolean }
   | { readonly kind: "certify"; readonly user: string }
-  /** Copies the users and roles of a source that has authentication on. Makes a new cluster a standby. */
+  /** Copies the users and roles of a source that has authentication enabled. Turns a new cluster into a standby. */
   | { readonly kind: "follow"; readonly source: Objects }
   /** "restore" restores the last "backup" with its users. */
   | { readonly kind: "backup" | "restore" | "promote" };
 
-/** A deliberate fault, which shows that the properties detect it. */
+/** A deliberate bug in the model, used to show that the properties detect it. */
 export type Flaw =
   | "one member suffices"
   | "the agreed file is applied again"
@@ -44,9 +45,9 @@ export const kindOf = (name: string): string => name.split(" ")[0]!;
 export const idOf = (name: string): string => name.split(" ")[1]!;
 export const isSame = (one: unknown, other: unknown): boolean => Bun.deepEquals(one, other);
 const copiedKinds = ["role", "user", "password", "authentication"];
-/** What a standby copies from its source. */
+/** Whether a standby copies this object from its source. */
 export const isCopied = (name: string): boolean => copiedKinds.includes(kindOf(name));
-/** What a restore with users replaces. */
+/** Whether a restore that includes users replaces this object. */
 export const isRestored = (name: string): boolean => isCopied(name) || kindOf(name) === "issuer";
 export const only = (objects: Objects, test: (name: string) => boolean): Objects =>
   Object.fromEntries(Object.entries(objects).filter(([name]) => test(name)));
@@ -56,7 +57,10 @@ const isPermanent = (name: string): boolean => name in defaults || idOf(name) ==
 const unsalted = (name: string, value: Value | undefined): Value | undefined =>
   kindOf(name) === "password" ? value?.slice(0, 1) : value;
 
-/** A rule is identified by its group and a permission by its prefix, whatever user or access they have got since. */
+/**
+ * An issuer rule is identified by its group and a permission by its prefix, even if the user or access has changed
+ * since.
+ */
 function isRemovedItem(name: string, item: string, previous: Value, listed: Value): boolean {
   if (listed.includes(item)) return false;
   const dropped = previous.filter((one) => !listed.includes(one));
@@ -67,10 +71,13 @@ function isRemovedItem(name: string, item: string, previous: Value, listed: Valu
 
 export class Model {
   readonly members: { file: Objects | undefined; isRunning: boolean }[];
-  /** The users with a valid certificate. It gives no access while its user does not exist. */
+  /** The users with a valid certificate. A certificate grants no access while its user does not exist. */
   readonly certified = new Set<string>();
   isStandby = false;
-  /** Whether a member has just found that a password with another salt is the agreed one. */
+  /**
+   * Whether a member has just found that a stored password equals the one in the agreed file, but has a different
+   * salt.
+   */
   hasRecordedSalt = false;
   backup: Objects | undefined;
   /** The file that a majority last agreed on. */
@@ -94,7 +101,7 @@ export class Model {
     return Object.fromEntries(Object.keys(this.#stored).map((name) => [name, this.#valueOf(name)!]));
   }
 
-  /** The objects that the status names. */
+  /** The objects that the status reports as different from the agreed file. */
   get differing(): string[] {
     const file = this.agreed ?? {};
     return Object.keys(file)
@@ -140,7 +147,7 @@ export class Model {
     }
   }
 
-  /** Rule 1. */
+  /** Rule 1: a file takes effect when a majority runs with it. */
   #vote(): void {
     const files = this.members.flatMap(({ file, isRunning }) => (isRunning && file ? [file] : []));
     const needed = this.flaw === "one member suffices" ? 1 : Math.floor(this.members.length / 2) + 1;
@@ -157,7 +164,7 @@ export class Model {
     const matching = listed.filter((name) => this.#matchesPrevious(name));
     for (const name of Object.keys(this.#previous).filter(isOwn))
       if (!matching.includes(name)) this.#removeUnlisted(name, file[name]);
-    // Authentication needs root, also one that was deleted by other means.
+    // Enabling authentication requires root, so recreate root even if it was deleted outside the file.
     if (
       matching.includes("authentication") &&
       file["authentication"]![0] === "on" &&
@@ -172,7 +179,7 @@ export class Model {
     this.#recordSalts(file);
   }
 
-  /** Rule 2. */
+  /** Rule 2: what the previous file listed and the new file omits is removed. */
   #removeUnlisted(name: string, listed: Value | undefined): void {
     const [previous, stored] = [this.#previous[name]!, this.#stored[name]];
     if (stored === undefined || this.flaw === "no rule 2") return;
@@ -190,7 +197,7 @@ export class Model {
     this.#stored[name] = keepsPlaces ? stored.map((rule) => (isRemoved(rule) ? `${rule[0]}:` : rule)) : rest;
   }
 
-  /** Rule 3. */
+  /** Rule 3: an object that no longer matches the previous file is left unchanged. */
   #matchesPrevious(name: string): boolean {
     if (this.agreed === undefined || this.flaw === "no rule 3") return true;
     const isPartOfUser = this.flaw === "a password is part of its user" && kindOf(name) === "password";
@@ -242,7 +249,7 @@ export class Model {
       if (!isSame(this.#valueOf(name), objects[name])) this.#set(name, objects[name]!);
   }
 
-  /** Never stores a missing user's password or a missing role. */
+  /** Skips the password of a user that does not exist, and references to roles that do not exist. */
   #set(name: string, value: Value): void {
     const stored = this.#stored;
     if (name === "recipients")
@@ -262,7 +269,10 @@ export class Model {
       if (kindOf(user) === "user") this.#stored[user] = roles.filter((role) => role !== idOf(name));
   }
 
-  /** Only someone who knows a password can tell that two hashes are of it. Returns whether it has recorded any. */
+  /**
+   * Records the new salt of each password in `known` that was set again to the same value. Hashes with different salts
+   * can only be compared by someone who knows the password. Returns whether any salt was recorded.
+   */
   #recordSalts(known: Objects): boolean {
     const isKnown = (value: Value | undefined, name: string): boolean =>
       isSame(unsalted(name, value), known[name]);

@@ -1,31 +1,33 @@
-/** Judges a history by what its clients and operators can observe. It does not know how the rules decide. */
+/**
+ * Checks a history using only what clients and operators can observe, independently of how the rules are implemented.
+ */
 import { factsOf, type Route, routesOf } from "./access";
 import { idOf, isCopied, isSame, kindOf, type Objects, only, type Step } from "./model";
 
 export interface Observed {
   readonly objects: Objects;
   readonly certified: ReadonlySet<string>;
-  /** The objects that the status names. */
+  /** The objects that the status reports as different from the file. */
   readonly differing: readonly string[];
 }
 
-/** What a start, a stop or a wipe of a member did. */
+/** The effect of starting, stopping or wiping a member. */
 interface Edit {
   readonly before: Observed;
   readonly after: Observed;
-  /** The files that a majority last ran with, before and after it. They are empty until there is one. */
+  /** The file that a majority last ran with, before and after the step. Empty until a majority has run with a file. */
   readonly previous: Objects;
   readonly file: Objects;
 }
 
 interface Restart extends Edit {
   readonly isStandby: boolean;
-  /** New access that depends on nothing that the edit has added to the file. */
+  /** New access that does not depend on anything that the edit added to the file. */
   readonly ungranted: string[];
   /** All access that has ever been lost. */
   readonly revoked: ReadonlySet<string>;
   readonly formerRecipients: ReadonlySet<string>;
-  /** The certificates that should be valid. Undefined if anything but files has changed the cluster. */
+  /** The certificates that should be valid. Undefined if anything other than a setup file has changed the cluster. */
   readonly undisturbed: ReadonlySet<string> | undefined;
 }
 
@@ -37,7 +39,10 @@ const changed = (one: Objects, other: Objects): string[] =>
   Object.keys({ ...one, ...other }).filter((name) => !isSame(one[name], other[name]));
 const isOfRoot = (name: string): boolean => /^(user|password) root/.test(name);
 
-/** `applied` has the values that `keelson apply` has set since the previous file. Rolling those out is not a new grant. */
+/**
+ * `applied` contains the values that `keelson apply` has set since the previous file. Rolling them out is not a new
+ * grant.
+ */
 function ungrantedBy({ previous, file, before, after }: Edit, applied: Objects): string[] {
   const added = factsOf(file).difference(factsOf(previous)).difference(factsOf(applied));
   // Enabling authentication requires root, so that edit may also create root.
@@ -46,7 +51,7 @@ function ungrantedBy({ previous, file, before, after }: Edit, applied: Objects):
   return [...accessOf(routes(after)).difference(accessOf([...routes(before), ...granted]))];
 }
 
-/** Each returns its violations. */
+/** Each property is a function that returns its violations. */
 const properties = {
   "a minority's file changes nothing": ({ before, after, previous, file }) =>
     isSame(previous, file) ? changed(before.objects, after.objects) : [],
@@ -159,12 +164,13 @@ export class Judge {
 
   #seeOperator(step: Step, after: Observed): void {
     if (step.kind === "follow" || step.kind === "promote") this.#isStandby = step.kind === "follow";
-    // The first file sets everything, and a password that was set back to the agreed one is no revocation.
+    // Ignore an apply before the first file, which sets everything. Also ignore passwords, because setting one back to
+    // the agreed value is not a revocation.
     if (step.kind === "apply" && !isSame(this.#file, {}))
       this.#applied = { ...this.#applied, ...only(step.file, (name) => kindOf(name) !== "password") };
     if (step.kind === "certify") this.#undisturbed?.add(step.user);
     else if (step.kind !== "backup") {
-      // Applying the file with --prune ends every earlier change, unless that was of something that the file omits.
+      // Applying the file with --prune reverts all earlier changes, except those to objects that the file omits.
       const names = ["user root", "authentication", "schedule", ...Object.keys(this.#applied)];
       const isComplete = names.every((name) => name in this.#file || name === "recipients");
       const isReset = step.kind === "apply" && step.prune && isComplete && isSame(step.file, this.#file);

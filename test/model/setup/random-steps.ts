@@ -1,4 +1,4 @@
-/** A seeded operator who edits the file, restarts members, and changes the cluster by other means. */
+/** Generates random operator steps from a seed: setup file edits, member restarts, and changes outside the file. */
 import { SeededRng } from "../../../src/base/rng";
 import {
   idOf,
@@ -14,7 +14,10 @@ import {
 
 const roles = ["web", "ops"];
 const grants = ["read a/", "read b/", "write a/", "write b/"];
-/** Few names, so that files and other changes often meet in one object. The frequent ones are repeated. */
+/**
+ * The list is short, so that files and other changes often affect the same object. Repeated names are picked more
+ * often.
+ */
 const names = [
   ["role web", "role ops", "user alice", "user bob", "issuer corp"].flatMap((name) => [name, name]),
   ["user root", "password root", "password alice", "password bob"],
@@ -126,7 +129,7 @@ export class Operator {
   }
 
   #edited(file: Objects): Objects {
-    // As `helm upgrade` without its values file.
+    // Simulates `helm upgrade` without the values file.
     if (this.#rng.below(15) === 0) return only(firstFile, (name) => idOf(name) === "root");
     if (this.#rng.below(10) === 0) return firstFile;
     const edited = { ...file };
@@ -159,7 +162,7 @@ export class Operator {
     return this.#stepThatSets(name, this.#nextValue(name, this.model.objects[name]));
   }
 
-  /** What `ctl` cannot set is applied as a partial file. */
+  /** Objects that `ctl` cannot set are set by applying a partial file. */
   #stepThatSets(name: string, value: Value): Step {
     if (isCopied(name)) return { kind: "change", name, value };
     const schedule = only(this.model.objects, (one) => one === "schedule" && name === "recipients");
@@ -208,7 +211,7 @@ export class Operator {
 const hasRole = (objects: Objects, role: string): boolean => role === "root" || `role ${role}` in objects;
 const hasUserOf = (objects: Objects, rule: string): boolean => `user ${rule.slice(2)}` in objects;
 
-/** Drops the references to what the file does not list, and gives each user a password. */
+/** Removes references to objects that the file does not list, and gives each user a password. */
 function wellFormed(file: Record<string, Value>): Objects {
   for (const user of ["root", "alice", "bob"]) {
     const held = file[`user ${user}`];

@@ -1,4 +1,4 @@
-/** Takes the model's steps in a managed cluster of real processes, through files, flags and the REST API. */
+/** Runs the model's steps on a managed cluster of real processes, through files, flags and the REST API. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ApplyJson } from "../../../src/rest/operations/apply";
@@ -23,7 +23,7 @@ import {
   statusOf,
 } from "./setups";
 
-/** The admin token works whatever the steps do to root. */
+/** The admin token keeps working regardless of how the steps change root. */
 const token = "the-admin-token-of-this-test-cluster";
 const patienceMs = 60_000;
 
@@ -168,7 +168,7 @@ export class RealMembers implements Subject, AsyncDisposable {
     return answer;
   }
 
-  /** A dry run tests a password also while authentication is off, and is not throttled. */
+  /** Checks passwords with a dry run, which works even while authentication is disabled and is not throttled. */
   async #users(): Promise<Objects> {
     const { users } = await this.#api.ok<{ users: { name: string; roles: string[] }[] }>("GET", "/users");
     const objects: Record<string, Value> = {};

@@ -3,7 +3,10 @@ import { isFullLevel } from "../../tools/level";
 import { compare, type History } from "./comparison";
 import { RealMembers } from "./real-members";
 
-/** In few starts, it wipes a member, changes a role by other means, removes a user and restores the users. */
+/**
+ * With few restarts, this history wipes a member, changes a role outside the file, removes a user and restores the
+ * users.
+ */
 const short: History = { seed: 17_110, steps: 12, startsAsStandby: false };
 /** One file takes effect before the promotion, and one after it. */
 const promotion: History = { seed: 83, steps: 7, startsAsStandby: true };

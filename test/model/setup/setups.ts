@@ -5,7 +5,7 @@ import { idOf, kindOf, type Objects, type Value } from "./model";
 
 export const passwords = ["p0", "p1", "p2", "p3"];
 const recipients = new Map(["k1", "k2", "k3", "k4"].map((key) => [key, generateIdentity().recipient]));
-/** No member contacts an issuer before it gets one of its tokens. */
+/** The URL is never used: a member contacts an issuer only after receiving a token from that issuer. */
 const issuerSettings = { url: "http://127.0.0.1:1", audience: "keelson" };
 
 export interface Permission {
@@ -30,7 +30,7 @@ export function keysOf(stored: readonly string[]): Value {
   return [...recipients].flatMap(([key, recipient]) => (stored.includes(recipient) ? key : []));
 }
 
-/** Omits empty sections, unless the setup is to prune them. `to` is the destination of backups. */
+/** Omits empty sections unless `prune` is set. `to` is the backup destination. */
 export function setupOf(objects: Objects, to: string, prune = false): Setup {
   const all = (kind: string): [string, Value][] =>
     Object.keys(objects)
@@ -69,7 +69,9 @@ const sectionsByKind: Record<string, keyof Setup> = {
   protected: "protectedPrefixes",
 };
 
-/** The setup that deletes this object if it is applied with `--prune`. Undefined for the objects of `ctl`. */
+/**
+ * Returns the setup that deletes this object when applied with `--prune`, or undefined if `ctl` manages the object.
+ */
 export function setupWithout(name: string): Setup | undefined {
   const section = sectionsByKind[kindOf(name)];
   return section && { [section]: [] };
@@ -79,7 +81,7 @@ const labels: Record<string, RegExp> = {
   "password ": /the password of user "(\w+)"/g,
   "user ": /(?<!password of )user "(\w+)"/g,
   "role ": /role "(\w+)"/g,
-  // The steps change no settings, so these differ only together with the rules.
+  // The steps never change an issuer's settings, so the settings differ only when the rules also differ.
   "issuer ": /(?<!settings of )issuer "(\w+)"/g,
   "quota ": /prefix quota "([\w/]+)"/g,
   "protected ": /protected prefix "([\w/]+)"/g,
@@ -88,10 +90,12 @@ const labels: Record<string, RegExp> = {
   authentication: /: .*authentication/g,
 };
 
-/** What a member says of its file: the objects that differ from it, "waits", or else the condition's text. */
+/**
+ * The status of a member's setup file: the objects that differ from the file, "waits", or else the condition's text.
+ */
 export type Status = readonly string[] | string;
 
-/** `text` is that of the condition `setup-file`, as root sees it. */
+/** `text` is the text of the `setup-file` condition, as shown to root. */
 export function statusOf(text: string): Status {
   if (text.startsWith("The setup file is applied")) return [];
   if (text.includes("setup file is not in effect")) return "waits";

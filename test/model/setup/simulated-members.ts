@@ -1,4 +1,4 @@
-/** Takes the model's steps in a simulated cluster, whose members run the product's code. */
+/** Runs the model's steps on a simulated cluster, whose members run the production code. */
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import { AuthChangeSchema, StandbyChangeSchema } from "../../../src/proto/gen/keelson/command_pb";
 import { hashPassword, isPassword } from "../../../src/service/auth/passwords";
@@ -21,7 +21,7 @@ const patienceMs = 30_000;
 export class SimulatedMembers implements Subject {
   readonly #scene = new Scene();
   readonly #nodes = [...this.#scene.cluster.nodes];
-  /** The generation that each user's certificate states. */
+  /** The generation in each user's certificate. */
   readonly #certificates = new Map<string, number>();
   readonly #passwordsByHash = new Map<string, Value>([["", []]]);
   #backup: { readonly bytes: Uint8Array; readonly revision: number } | undefined;
@@ -116,13 +116,13 @@ export class SimulatedMembers implements Subject {
     await serving;
   }
 
-  /** As managed members do, the others remove the member that has lost its data, and add a new one. */
+  /** Removes the member that lost its data and adds a new one, as managed mode does. */
   #replace(node: Node): Node {
     const { cluster } = this.#scene;
     cluster.loseDisk(node);
     const leader = cluster.leader();
     const name = `m${cluster.nodes.length + 1}`;
-    // A leader changes the members only when it has been connected to them for a while.
+    // A leader accepts membership changes only after it has been connected to the members for a while.
     cluster.clock.run(6_000);
     const lost = leader.state.cluster.members().find((one) => one.name === node.name)!;
     cluster.clock.settle(leader.membership.remove(lost.ID));

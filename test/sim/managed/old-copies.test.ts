@@ -205,7 +205,7 @@ test("the data that a moved member left behind does not replace it during an out
     const moved = story.followers[0]!;
     const leftBehind = move(story, moved, "follower");
     story.harm(moved, () => moved.replaceVolume(leftBehind));
-    // This is longer than the minute after which an empty volume may replace a member at another address.
+    // Wait longer than the one minute after which an empty volume may replace a member at another address.
     story.simulation.pass(90_000);
     expect(story.steps).toEqual([]);
     expect(moved.node!.waiting!.message).toContain(

@@ -85,7 +85,7 @@ export const accessRows: Rows = {
   "/users/enable": async ({ world, defer }) => {
     await world.do("POST", "/auth/disable");
     defer(() => world.do("POST", "/auth/enable"));
-    // The action signs in as root, whose sessions the other cases do not end.
+    // The action signs in as root. Other tests do not end root's sessions, so end them here by setting the password.
     const user = "root";
     defer(() => world.do("PUT", `/users/${user}/password`, { password: passwordOf(user) }));
     const fields = { password: passwordOf("root"), ready: true } as const;

@@ -11,7 +11,7 @@ export async function takeSnapshot({ world, defer }: Scene): Promise<string> {
   return name;
 }
 
-/** Returns the destination, once it has a backup. */
+/** Schedules backups, waits for the first one, and returns the destination. */
 export async function scheduleBackups({ world, defer }: Scene): Promise<string> {
   const folder = scratchDir("backups");
   await world.do("PUT", "/backups/schedule", { when: "@yearly", to: [folder] });

@@ -3,7 +3,7 @@ import type { Step } from "../forms";
 import { added, fillQuota, lacks, type Plan, type Rows, type Scene, versionOf } from "../row";
 import { occupyJobs } from "./store";
 
-/** Writes the key NAME/a. Returns it, and a count of its further writes. */
+/** Writes the key NAME/a. Returns the key and a function that counts later writes to it. */
 async function putKey({ world, name }: Scene) {
   const key = `${name}/a`;
   await world.api.put({ [key]: "old" });

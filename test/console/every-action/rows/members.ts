@@ -1,9 +1,9 @@
-/** Changes of membership, without and with managed mode. */
+/** Membership changes, with and without managed mode. */
 import type { ClusterMember } from "../../../tools/cluster";
 import { untilAnswered } from "../../../tools/until";
 import { added, lacks, type Rows, type Scene } from "../row";
 
-/** A member that is not part of the cluster yet, and is removed again after the case. */
+/** Creates a member that has not joined the cluster yet, and removes it after the test. */
 async function newMember({ world, defer }: Scene): Promise<ClusterMember> {
   const member = await world.cluster.newMember();
   const founders = new Set(world.cluster.founders.map(({ name }) => name));
@@ -18,7 +18,7 @@ async function newMember({ world, defer }: Scene): Promise<ClusterMember> {
   return member;
 }
 
-/** Adds a learner that runs and has caught up. */
+/** Adds and starts a learner, and waits until it has caught up. */
 async function addLearner(scene: Scene): Promise<{ path: string; name: string }> {
   const [{ world }, member] = [scene, await newMember(scene)];
   await world.do("POST", "/members", { peerUrls: [member.peerUrl], learner: true });
@@ -66,14 +66,17 @@ export const memberRows: Rows = {
     const [second, third] = await Promise.all(
       ["m2", "m3"].map(async (name) => (await world.list("/members")).find((one) => one.name === name)!.id),
     );
-    // The console's member does not lead, so its restart leaves the leadership where it is.
+    // Make m2 the leader, so that restarting the member that serves the console does not change the leader.
     await untilAnswered("m2 leads", async () => (await world.api.send("POST", `/members/${second}/lead`)).ok);
     const runs = async () => (await world.list("/members")).some(({ id, leader }) => id === third && leader);
     return { at: `/members/${third}/lead`, runs, obstruct: () => world.cluster.members[2]!.stop() };
   },
 };
 
-/** Cancels the addition of the scene's member after the case. Returns whether the cluster expects it. */
+/**
+ * Returns a function that reports whether the cluster expects the scene's member. Cancels the addition of that member
+ * after the test.
+ */
 function expects({ world, name, defer }: Scene): () => Promise<boolean> {
   defer(() => world.api.send("DELETE", `/managed/members/${name}`));
   return async () => (await world.list("/managed", "expected")).some((one) => one.name === name);

@@ -5,7 +5,10 @@ import { occupyJobs } from "./store";
 
 type Opened = Readonly<Record<"id" | "job", string>>;
 
-/** A member holds only a few previews and previous states. */
+/**
+ * Deletes previews and confirms restores after the test, because a member keeps only a few previews and previous
+ * states.
+ */
 function tidyUp({ world, defer }: Scene): void {
   defer(async () => {
     for (const { id } of await world.list("/previews")) await world.api.send("DELETE", `/previews/${id}`);
@@ -14,7 +17,7 @@ function tidyUp({ world, defer }: Scene): void {
   });
 }
 
-/** What the actions that open a preview have in common. */
+/** Returns the part of the plan that is shared by all actions that open a preview. */
 async function opens(scene: Scene): Promise<Pick<Plan, "runs" | "shows">> {
   tidyUp(scene);
   return {
@@ -23,7 +26,7 @@ async function opens(scene: Scene): Promise<Pick<Plan, "runs" | "shows">> {
   };
 }
 
-/** Opens a snapshot from before a change of the key NAME/a. Returns the preview's id. */
+/** Opens a preview of a snapshot taken before the key NAME/a was changed. Returns the preview's id. */
 async function openPreview(scene: Scene): Promise<string> {
   const { world, name } = scene;
   tidyUp(scene);

@@ -8,7 +8,7 @@ async function cookie(page: Page, name: string): Promise<string | undefined> {
   return (await page.context().cookies()).find((one) => one.name === name)?.value;
 }
 
-/** The text of a page as the session gets it, or of the sign-in page. */
+/** Fetches a page with the browser's session. Returns the sign-in page if the browser is signed out. */
 async function textOf(page: Page, path: string): Promise<string> {
   return (await page.request.get(new URL(`/ui${path}`, page.url()).href)).text();
 }

@@ -23,15 +23,15 @@ function momentPath({ world, name, defer }: Scene): string {
   return `/moments/${name}`;
 }
 
-/** Starts a job that runs until the case ends, and returns its id. */
+/** Starts a job that runs until the test ends, and returns its id. */
 export async function endlessJob({ world }: Scene): Promise<string> {
   const path = `/backups/verify?destination=s3://silent/checked-${world.newName()}`;
-  // A user's first job is admitted however many other users have started.
+  // A user's first job is always admitted, regardless of how many jobs other users have started.
   const api = new RestoreClient(world.api.url, basicAuth(operator.user, operator.token));
   return (await api.ok<{ id: string }>("POST", path)).id;
 }
 
-/** Starts as many jobs as a member runs at a time. */
+/** Starts the maximum number of jobs that a member runs concurrently. */
 export const occupyJobs = (scene: Scene) => async () => {
   for (let count = 0; count < 4; count++) await endlessJob(scene);
 };

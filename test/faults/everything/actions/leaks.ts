@@ -14,7 +14,7 @@ import { checkLogin, drawMembers, type Login, newLogin, rollOut, tryOnMinority }
 /** As if an outdated copy were from before authentication was enabled. */
 const open: Setup = { authentication: false };
 
-/** Changes access outside the file. Then edits the file twice, and starts a member with an outdated copy. */
+/** Changes access outside the setup file. Then edits the file twice, and starts a member with an outdated copy. */
 async function editAfterChanges(
   world: World,
   majority: ClusterMember[],
@@ -53,7 +53,7 @@ async function editAfterChanges(
   const changesFor = async (one: Setup, prune: boolean) =>
     ((await apply(one, { dryRun: true, prune })) as { changes: { details: object[] }[] }).changes;
   const changes = [...(await changesFor(setup, false)), ...(await changesFor(issuers, true))];
-  // The rule that the file has dropped admits nobody. It stays, so that its clients do not match a later one.
+  // The rule that was removed from the file remains but admits nobody, so that its clients do not match a later rule.
   const isExpected = Bun.deepEquals(
     changes.map(({ details }) => details),
     [[{ field: "rule", before: 'group "a" as ""' }]],
@@ -66,7 +66,10 @@ async function editAfterChanges(
   await operator.remove(`/roles/${login.name}`);
 }
 
-/** Tries a new password on one member, reverts it, and rolls it out. Then only that member gets a newer one. */
+/**
+ * Tries a new password on one member, reverts it, and then rolls it out to a majority. Finally, only the first member
+ * gets an even newer password.
+ */
 async function rollOutAfterTrial(
   world: World,
   majority: ClusterMember[],

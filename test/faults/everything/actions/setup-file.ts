@@ -1,4 +1,6 @@
-/** Edits of `--apply-file`. Each action is calm, because a member that crashes restarts without the flag. */
+/**
+ * Actions that edit the `--apply-file` file. Each sets `isCalm`, because a crashed member restarts without the flag.
+ */
 import { Auth } from "../../../../src/proto/gen/etcd/rpc_pb";
 import type { OverviewJson } from "../../../../src/rest/operations/overview";
 import type { Setup } from "../../../../src/service/setup/setup";
@@ -24,7 +26,7 @@ export const newLogin = ({ rng }: World): Login => ({
 export const drawMembers = ({ rng, members }: World) =>
   shuffled(rng, members.serving) as [ClusterMember, ClusterMember, ClusterMember];
 
-/** The text of the condition `setup-file` once the file is in effect, whether or not the cluster equals it. */
+/** Matches the `setup-file` condition once the file is in effect, even if the cluster differs from the file. */
 export const inEffect = /^The setup file is applied|^The cluster differs/;
 
 function flagFor({ secrets }: World, { users, ...others }: Setup): string {
@@ -51,7 +53,9 @@ export async function rollOut(world: World, majority: readonly ClusterMember[], 
   for (const member of majority) await untilReported(world, member, inEffect);
 }
 
-/** Restarts one member with a file that no other has, and waits until it has counted the votes. */
+/**
+ * Restarts one member with a file that no other member has, and waits until it reports that the file is not in effect.
+ */
 export async function tryOnMinority(world: World, member: ClusterMember, setup: Setup): Promise<void> {
   await restart(world, member, [flagFor(world, setup)]);
   await untilReported(world, member, /is not in effect/);
@@ -88,7 +92,7 @@ export const removeUserAndRollBack: Action = {
   },
 };
 
-/** One member starts with an edit that was abandoned. It is also the only member with a file for a while. */
+/** One member starts with an abandoned edit of the setup file. At first, no other member has a setup file. */
 export const abandonSetupEdit: Action = {
   isCalm: true,
   async run(world) {

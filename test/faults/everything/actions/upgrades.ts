@@ -1,4 +1,7 @@
-/** Data and backups that the last release has written. The seed's cluster has none, so another one runs beside it. */
+/**
+ * Actions on data and backups written by the last release. The main cluster of the run has no such data, so the
+ * actions start a separate cluster.
+ */
 import { join } from "node:path";
 import { newestLevel } from "../../../../src/base/feature-level";
 import type { BackupStatusJson } from "../../../../src/rest/operations/backups";
@@ -44,7 +47,10 @@ async function withSetupFile(
 
 const statusOf = (api: RestoreClient) => api.ok<BackupStatusJson>("GET", "/backups/status");
 
-/** The recipients are replaced under the release. The file still lists the old ones at a recovery and an upgrade, and at a later edit. */
+/**
+ * Replaces the backup recipients on the last release. The setup file still lists the old recipients during a recovery,
+ * an upgrade and a later edit, and must not restore them.
+ */
 export const upgradeWithOutdatedFile: Action = {
   async run(world) {
     const { secrets, journal } = world;
@@ -123,7 +129,10 @@ export const rollBackFileAfterUpgrade: Action = {
   },
 };
 
-/** A member applies a forced recovery under the release. After its upgrade, it must refuse the lost times. */
+/**
+ * A member applies a forced recovery while it runs the last release. After its upgrade, the member must reject reads
+ * at points in time that the recovery lost.
+ */
 export const upgradeAfterForce: Action = {
   async run({ journal }) {
     const cluster = await startCluster({ size: 1, kind: "keelson", executable: ensureReleased() });
