@@ -188,15 +188,42 @@ test("a recovery refuses a destination whose recovered cluster has continued at 
   );
 });
 
+function copyDirectory({ dataDir }: ClusterMember): void {
+  renameSync(dataDir, `${dataDir}-old`);
+  cpSync(`${dataDir}-old`, dataDir, { recursive: true });
+  renameSync(`${dataDir}-old`, join(scratchDir("old"), "data"));
+}
+
+test.each(["hourly", "off"])(
+  "members move quickly, the leader last, while the schedule is %s",
+  async (schedule) => {
+    const cluster = await startCluster({ size: 3 });
+    started.push(cluster);
+    const first = cluster.members[0]!;
+    const apply = async (when: string) => {
+      const backup = { schedule: when, ...(when !== "off" && { to: [path("backups")] }) };
+      writeFileSync(path("setup.yaml"), JSON.stringify({ backup }));
+      expect(await commandOn(first, `apply -f ${path("setup.yaml")}`)).toMatchObject({ code: 0 });
+    };
+    await apply("hourly");
+    await untilBackedUp(first.clientUrl);
+    await apply(schedule);
+    const leader = await cluster.leader();
+    for (const member of [...cluster.members.filter((one) => one !== leader), leader]) {
+      await member.stop();
+      copyDirectory(member);
+      await member.start();
+    }
+    await apply("hourly");
+    expect(await commandOn(first, "backup now")).toMatchObject({ code: 0 });
+    expect(seriesIn(path("backups"))).toHaveLength(1);
+  },
+);
+
 test("members that move one at a time keep their series, but copies of all of them do not", async () => {
   const cluster = await startCluster({ size: 3, flags: quickFlags() });
   started.push(cluster);
   const { clientUrl } = cluster.members[0]!;
-  const copyDirectory = ({ dataDir }: ClusterMember) => {
-    renameSync(dataDir, `${dataDir}-old`);
-    cpSync(`${dataDir}-old`, dataDir, { recursive: true });
-    renameSync(`${dataDir}-old`, join(scratchDir("old"), "data"));
-  };
   await untilBackedUp(clientUrl);
   for (const member of cluster.members) {
     await member.stop();

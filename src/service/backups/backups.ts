@@ -479,12 +479,14 @@ export class Backups {
     return undefined;
   }
 
-  /** Archives the rest of the log before the member stops. */
+  /**
+   * On the leader, archives the rest of the log before the member stops. It also records the voters' sites, because
+   * this member may be the last one that has not moved.
+   */
   async stop(): Promise<void> {
     if (this.#scheduler === undefined) return;
-    // A follower refuses.
-    const archived = Promise.allSettled([this.#scheduler.answer("archive")]);
-    await Promise.race([archived, this.parts.member.pause(stopTimeoutMs)]);
+    const done = Promise.allSettled([this.#scheduler.answer("archive"), this.#scheduler.recordSites()]);
+    await Promise.race([done, this.parts.member.pause(stopTimeoutMs)]);
   }
 
   get recipients(): readonly string[] {

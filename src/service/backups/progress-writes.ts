@@ -1,6 +1,6 @@
 /** Stores the progress of destinations, and pauses or resumes the backups of a copied cluster (`backup/copies.ts`). */
 import { thisMember } from "../../api/caller";
-import { firstStanding, runsOnCopies, type VoterSite } from "../../backup/copies";
+import { firstStanding, runsOnCopies, sitesOf, type VoterSite } from "../../backup/copies";
 import { nextSeries } from "../../backup/series";
 import { isRefusal } from "../../base/errors";
 import type { Rng } from "../../base/rng";
@@ -40,6 +40,17 @@ export async function pauseIfCopied(member: Host, rng: Rng, voters: readonly Vot
     await replaceSeries(member, rng, name, "copy", isOriginals);
   }
   return true;
+}
+
+/** Updates the voters' sites in all records. Only for use without a schedule: otherwise the runners write the records. */
+export async function saveSites(member: Host, voters: readonly VoterSite[]): Promise<void> {
+  const records = member.state.namedRecords;
+  for (const { name } of records.list(backupProgressKind)) {
+    const before = storedProgress(records, name);
+    if (before === undefined || isPaused(before)) continue;
+    const after = { ...before, ...sitesOf(before, voters) };
+    if (!Bun.deepEquals(before, after)) await saveProgress(member, name, after);
+  }
 }
 
 /** An operator has named these destinations, so they are this cluster's, whatever it was started from. */

@@ -12,6 +12,7 @@ import { hasMissed, inheriting } from "../../backup/last-recipients";
 import type { Leader, SnapshotSource } from "../../backup/leader";
 import {
   activeDestinations,
+  backupProgressKind,
   type BackupSchedule,
   backupScheduleKind,
   type Checksums,
@@ -36,7 +37,7 @@ import type { LastRecipients } from "../../state/lineage";
 import { storedRestores } from "../../state/restore/restores";
 import { formerDestinationCheck } from "./former-destinations";
 import { type Activity, type Ask, askLeader } from "./leader-calls";
-import { pauseIfCopied, saveProgress } from "./progress-writes";
+import { pauseIfCopied, saveProgress, saveSites } from "./progress-writes";
 
 const outdatedRecipients =
   "the backup recipients were changed after the restored point; set the recipients again with keelson backup schedule set";
@@ -102,9 +103,11 @@ export class Scheduler {
       this.#dropObsoleteRunners(active);
       this.points.note(this.activity());
       const health = this.points.health(member.state.namedRecords);
-      if (schedule === undefined) return;
-      this.#askLeader(schedule.logInterval !== "off", health);
+      if (schedule === undefined && member.state.namedRecords.count(backupProgressKind) === 0) return;
       this.#cancelTimer = clock.after(tickMs - (clock.wallMs() % tickMs) + 1, () => this.tick());
+      // Members may move while backups are off. With outdated sites, the cluster would later look like a copy.
+      if (schedule === undefined) return void this.recordSites().catch(() => {});
+      this.#askLeader(schedule.logInterval !== "off", health);
       const restored = member.state.lineage?.lastRecipients;
       // Not left to the leader, whose restore may not have recorded them. After a failure, the next tick tries again.
       if (restored) this.#inheritRecipients(restored, true).catch(() => {});
@@ -144,6 +147,19 @@ export class Scheduler {
     const check = { term, startedAtMs, done, isRunning: true };
     this.#siteCheck = check;
     return done;
+  }
+
+  /** On the leader, asks where the voters run now, and stores that. */
+  async recordSites(): Promise<void> {
+    const { member, askSites } = this.parts;
+    if (!member.view.isLeader) return;
+    if (this.#clearedTerm !== member.view.term) await this.#checkSites();
+    if (this.#clearedTerm !== member.view.term) return;
+    // A running check may have started before the last move, so its responses are not used.
+    this.#voters = await askSites();
+    const isScheduled = storedSchedule(member.state.namedRecords)?.schedule !== undefined;
+    if (isScheduled) await Promise.all([...this.#runners.values()].map((runner) => runner.markAsRunning()));
+    else await saveSites(member, this.#voters);
   }
 
   /** A runner is valid for one term, and only while this member may use its destination. */
