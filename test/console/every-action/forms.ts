@@ -160,7 +160,14 @@ export async function contradictableFields(page: Page, step: Step): Promise<stri
 
 /** Returns the reason why the user cannot continue from this page, or undefined if they can. */
 export async function deadEnd(page: Page): Promise<string | undefined> {
-  if (!page.url().startsWith("http") || (await page.locator("main h1").count()) === 0)
+  // A progress page loads its result by itself, and has no heading until that has arrived.
+  const heading = page.locator("main h1").first();
+  const hasHeading = () =>
+    heading.waitFor({ state: "attached" }).then(
+      () => true,
+      () => false,
+    );
+  if (!page.url().startsWith("http") || !(await hasHeading()))
     return `the browser's error page, or a bare response: ${await page.innerText("body")}`;
   const onward = page.locator(
     "main :is(.notice a, .trail a, button, a.button):not([href='/ui/'], [data-back])",
